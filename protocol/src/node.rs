@@ -21,6 +21,7 @@ mod fetches;
 mod herald;
 mod loading;
 mod loss;
+mod measuring;
 mod placing;
 mod properties;
 mod roll;
@@ -377,6 +378,7 @@ impl Node {
                 self.hand(HandOver::Converge(converge::Input::PeerUp(peer)));
             }
             reach::Output::Down(peer) => {
+                self.hand(HandOver::Balance(balance::Event::Unlinked(peer)));
                 self.hand(HandOver::Membership(membership::Input::PeerDown(peer)));
                 self.hand(HandOver::Cells(cells::Input::Link { node: peer, up: false }));
                 self.hand(HandOver::Leases(lease::Input::PeerDown(peer)));
@@ -398,11 +400,13 @@ impl Node {
                 self.hand(HandOver::Cells(cells::Input::Link { node: peer, up: true }));
             }
             reach::Output::RoundTrip(peer, round_trip) => {
+                self.hand(HandOver::Balance(balance::Event::Pinged(peer, round_trip)));
                 self.hand(HandOver::Membership(membership::Input::RoundTrip(peer, round_trip)));
                 self.hand(HandOver::Market(capacity::Input::RoundTrip(peer, round_trip)));
                 self.hand(HandOver::Router(route::Input::RoundTrip(peer, round_trip)));
             }
             reach::Output::Reachable(addresses) => {
+                self.note_own_addresses(&addresses);
                 self.hand(HandOver::Membership(membership::Input::Addresses(addresses)));
             }
             reach::Output::ClockOff(off) => {

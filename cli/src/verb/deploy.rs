@@ -109,6 +109,7 @@ impl Deploy {
             if tenant.delegation.is_none() { generated::values(&project, existing)? } else { BTreeMap::new() };
         let mut package = project.package(tenant.id(), at.say).await?;
         package.generated = generated;
+        super::plan::distances::check_near(&control, tenant.id(), &package.manifest).await;
         if let Some(ingress) = package.contents.containers.as_ref().and_then(|it| it.ingress.as_ref()) {
             at.say.step(format!("the public port is {}:{}", ingress.service, ingress.port));
         }

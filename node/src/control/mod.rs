@@ -24,6 +24,7 @@ mod forward;
 mod hoster;
 mod keys;
 mod logs;
+pub mod plan;
 pub mod recover;
 pub mod copies;
 pub mod roll;

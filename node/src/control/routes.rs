@@ -16,7 +16,6 @@ use bocage_protocol::{
     command::{AppShown, Command, Reply, Terms},
     id::{CellId, ContentHash, NodeId, TenantId},
     identity::{Lineage, Signed},
-    placement::Policy,
     refusal::{Code, Refusal},
     resources::{Price, Resources},
 };
@@ -84,7 +83,7 @@ pub(super) type Said<T> = Result<Json<T>, No>;
         list_keys,
         upload,
         deploy,
-        plan,
+        super::plan::plan,
         set_offer,
         secrets,
         current_release,
@@ -174,7 +173,7 @@ pub(super) fn guarded(control: &Shared, via: Via) -> Router<Shared> {
         .route("/v1/status", get(status))
         .route("/v1/doctor", get(health))
         .route("/v1/apps", get(apps).post(deploy))
-        .route("/v1/plan", post(plan))
+        .route("/v1/plan", post(super::plan::plan))
         .route("/v1/offer", put(set_offer))
         .merge(super::traffic::offer_routes())
         .route("/v1/drain", get(super::drain::drained).put(super::drain::drain))
@@ -632,20 +631,6 @@ async fn deploy(
         hosting.prove_possession(cell, &wanted.workload).await;
     }
     Ok(Json(api::Deployed { app: wanted.app, cell: cell.to_string(), release: 1, host }))
-}
-
-/// Preview where a deploy would place an app.
-///
-/// The body is a CBOR-encoded `Policy`.
-#[utoipa::path(post, path = "/v1/plan", request_body = Vec<u8>, responses((status = 200, body = api::Plan)))]
-async fn plan(State(control): State<Shared>, body: Bytes) -> Said<api::Plan> {
-    let policy: Policy = decode("policy", &body)?;
-    // An existing app may be above the limit, so that only explains a failure.
-    let oversize = cell::data::check_volume_size(&policy, None).err();
-    let command = Command::Plan { policy: Box::new(policy) };
-    let planned = ask(&control, COMMAND_MAX, command).await.map_err(|refused| oversize.map_or(refused, No));
-    let Reply::Planned(plan) = planned? else { return Err(unexpected()) };
-    Ok(Json((*plan).into()))
 }
 
 /// The resources that a node offers, and their hourly prices in millionths of the currency's minor unit.

@@ -41,7 +41,7 @@ fn allows(token: &Token, method: &str, path: &str) -> bool {
     let Some(rest) = path.strip_prefix(&format!("/v1/cells/{}", token.delegation.cell)) else {
         return match (method, path) {
             ("GET", "/v1/status") => true,
-            ("POST", "/v1/plan") => token.role.is_some(),
+            ("POST", _) if path.split('?').next() == Some("/v1/plan") => token.role.is_some(),
             _ => deploys && (path.starts_with("/v1/content/") || path.starts_with("/v1/trees")),
         };
     };

@@ -1,6 +1,8 @@
-//! Publishes this node's holdings, and moves work that exceeds the dominance cap or has lost a required claim.
+//! Publishes this node's holdings and round trips, and moves work that exceeds the dominance cap or has lost a
+//! required claim.
 
 mod census;
+mod pings;
 mod review;
 
 use std::{
@@ -9,19 +11,20 @@ use std::{
     time::Duration,
 };
 
-use self::review::Review;
+use self::{pings::Pings, review::Review};
 use crate::{
-    capacity::{Capacity, Health, Market},
+    capacity::{Capabilities, Capacity, Health, Market, Offer},
     cell::{Description, Objections},
     cells::Cells,
     claims::Claims,
-    codec,
+    codec::Blob,
     id::{CellId, NodeId, ReplicaId},
     identity::{Certified, NodeIdentity},
     interned::InternedMap,
     lease::Leases,
     machine::Deadline,
     membership::{Draft, last_multiple},
+    placement::{Location, Measurements, RoundTrips},
     random::{Rng, Seed},
     record::{Kind, Scope, Shared, Subject, lifetime_max},
     shares::{Holdings, MeshView, Providers, Reporter, Shares, tally},
@@ -53,6 +56,8 @@ pub(crate) enum Event {
     Mesh,
     /// This node's records may have been dropped.
     Republish,
+    Pinged(NodeId, Duration),
+    Unlinked(NodeId),
 }
 
 #[derive(Debug)]
@@ -104,8 +109,13 @@ pub(crate) struct Balance {
     claims: Arc<Claims>,
     /// `None` when outdated.
     shares: Option<Arc<Shares>>,
+    /// `None` when outdated.
+    round_trips: Option<Arc<RoundTrips>>,
+    pings: Pings,
+    /// The whole mesh is on this machine, as in a demo. It then goes by the countries that its nodes claim.
+    pub(crate) is_on_loopback: bool,
     /// The last report, and when to renew it.
-    published: Option<(Holdings, Instant)>,
+    published: Option<(Blob, Instant)>,
     report_due: Option<Instant>,
     /// When the next round begins, and its number.
     round_due: Option<(Instant, u64)>,
@@ -120,6 +130,9 @@ impl Balance {
             reports: InternedMap::default(),
             claims: Arc::default(),
             shares: None,
+            round_trips: None,
+            pings: Pings::default(),
+            is_on_loopback: false,
             published: None,
             // Late enough for the mesh's size to be known.
             report_due: Some(now.instant + PERIOD_MIN),
@@ -153,6 +166,43 @@ impl Balance {
         self.shares.insert(shares).clone()
     }
 
+    pub(crate) fn round_trips(&mut self) -> Arc<RoundTrips> {
+        let read = || {
+            let mut all = RoundTrips::default();
+            for record in self.reports.values() {
+                if let (Ok(Some(by)), Some(measured)) = (record.certificate(), Measurements::read(&record.body.content))
+                {
+                    all.insert(by.certificate.node, self.claims.owner(None, by.operator), measured);
+                }
+            }
+            Arc::new(all)
+        };
+        self.round_trips.get_or_insert_with(read).clone()
+    }
+
+    /// Links to open (`true`) and to let go, for measuring.
+    pub(crate) fn take_links(&mut self) -> Vec<(Location, bool)> {
+        std::mem::take(&mut self.pings.links)
+    }
+
+    fn pinged(&mut self, now: Now, ping: (NodeId, Duration), parts: Parts<'_>) {
+        // A node that publishes no holdings could not report the results.
+        let measures = !self.is_on_loopback && self.published.is_some() && is_measured(parts.market.published());
+        if !measures && !self.pings.has_peers() {
+            return;
+        }
+        let mut pings = std::mem::take(&mut self.pings);
+        let has_changed = pings.pinged(now.instant, ping, || {
+            let me = (parts.identity.node(), parts.identity.certificate().jurisdiction);
+            let nodes = self.reports().filter(|(_, it)| measures && is_measured(it.offer.as_ref()));
+            (pings::choose(me, nodes.map(|(by, _)| &**by)), parts.period())
+        });
+        self.pings = pings;
+        if has_changed {
+            self.report_soon(now, parts);
+        }
+    }
+
     pub(crate) fn handle(&mut self, now: Now, event: Event, parts: Parts<'_>) {
         let mut may_differ = true;
         match event {
@@ -182,8 +232,10 @@ impl Balance {
             }
             Event::Mesh => {}
             Event::Republish => self.published = None,
+            Event::Pinged(peer, round_trip) => return self.pinged(now, (peer, round_trip), parts),
+            Event::Unlinked(peer) => return self.pings.unlinked(peer),
         }
-        self.shares = None;
+        (self.shares, self.round_trips) = (None, None);
         self.await_round(now, parts);
         if may_differ {
             self.report_soon(now, parts);
@@ -243,13 +295,13 @@ impl Balance {
         }
         let local = if is_idle { Vec::new() } else { parts.market.inventory().candidates() };
         let rows = census::rows(parts.identity.certified(), apps, &self.providers(parts, &local));
-        let holdings = Holdings { rows, offer: parts.market.published().cloned() };
-        if self.published.as_ref().is_some_and(|(before, _)| *before == holdings) {
+        let content = self.pings.measurements().beside(Holdings { rows, offer: parts.market.published().cloned() });
+        if self.published.as_ref().is_some_and(|(before, _)| *before == content) {
             return None;
         }
         let lifetime = (parts.period() * LIFETIME_PERIODS).min(lifetime_max(Kind::HOLDINGS));
-        let (subject, content) = (Subject(parts.identity.node().0), codec::encode(&holdings));
-        self.published = Some((holdings, together(now, lifetime * 3 / 4)));
+        let subject = Subject(parts.identity.node().0);
+        self.published = Some((content.clone(), together(now, lifetime * 3 / 4)));
         Some(Draft { kind: Kind::HOLDINGS, scope: Scope::Mesh, subject, line: 0, generation: 0, lifetime, content })
     }
 
@@ -287,6 +339,12 @@ impl Balance {
         }
         actions
     }
+}
+
+/// Round trips matter only for containers and their volumes.
+fn is_measured(offer: Option<&Offer>) -> bool {
+    let offered = offer.and_then(|it| it.capabilities).unwrap_or_default();
+    [Capabilities::AMD64, Capabilities::ARM64, Capabilities::VOLUME].into_iter().any(|it| offered.contains(it))
 }
 
 /// Ends a long wait on a full minute, when other records are renewed too, so that they share frames.

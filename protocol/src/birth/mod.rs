@@ -3,7 +3,9 @@
 mod wire;
 mod host;
 mod sponsor;
+mod preview;
 
 pub use host::{Consignment, Host, Input as HostInput, Output as HostOutput};
+pub use preview::Distances;
 pub use sponsor::{Goal, Input as SponsorInput, Output as SponsorOutput, Sponsor, host_of};
 pub use wire::{Demand, Message};

@@ -9,6 +9,7 @@
 //!
 //! A sponsor can delay, but not forge: each step is signed by whom it concerns and checked again by every member.
 mod declines;
+mod near;
 mod project;
 
 use std::{
@@ -195,6 +196,9 @@ pub struct Sponsor {
     last: u64,
     keyring: Arc<Keyring>,
     shares: Arc<Shares>,
+    round_trips: Arc<placement::RoundTrips>,
+    /// The cell that the next goal should be near.
+    near: Option<CellId>,
     declines: Declines,
     outbox: Outbox<Output>,
 }
@@ -215,6 +219,8 @@ impl Sponsor {
             last: 0,
             keyring: Arc::default(),
             shares: Arc::default(),
+            round_trips: Arc::default(),
+            near: None,
             declines: Declines::default(),
             outbox: Outbox::default(),
         }
@@ -254,7 +260,7 @@ impl Sponsor {
             return self.arm(now, id, GRANT_MAX * 4);
         }
         self.projects.insert(id, Box::new(project));
-        self.gather(now, id);
+        self.find_near(now, id);
     }
 
     /// Asks each jurisdiction that the policy names for candidates.
@@ -351,6 +357,7 @@ impl Sponsor {
             Goal::Plan { .. } => {
                 let mut shown = shown(&plan);
                 shown.rejected.extend(project.unqualified(steering));
+                super::preview::answer(&project.policy, &project.locality, &mut shown);
                 self.end(id, Ok(Reply::Planned(Box::new(shown))));
             }
             Goal::Deploy { .. } | Goal::Seek { .. } => self.ask_grants(now, id, plan),
@@ -584,6 +591,9 @@ impl Sponsor {
     }
 
     fn on_called(&mut self, now: Now, id: u64, result: Result<Answer, Refusal>) {
+        if self.projects.get(&id).is_some_and(|it| !matches!(it.goal, Goal::Release { .. })) {
+            return self.found_near(now, id, result.ok());
+        }
         let description = match result {
             Ok(Answer::Answered(answered)) => answered.answers.into_iter().find_map(|answer| match answer {
                 cell::Answer::Description(description) => Some(description),
@@ -645,6 +655,7 @@ impl Sponsor {
                     Goal::Plan { .. } | Goal::Seek { .. } => {}
                 }
             }
+            Stage::Describing if !matches!(project.goal, Goal::Release { .. }) => self.found_near(now, id, None),
             Stage::Describing => {
                 let refusal = Refusal::definite(Code::Unreachable, "cannot query the cell for its members");
                 self.end(id, Err(refusal));

@@ -78,6 +78,9 @@ impl Node {
                 Part::Host
             }
             HandOver::Sponsor(input) => {
+                if let crate::birth::SponsorInput::Start { goal, .. } = &input {
+                    self.locate(goal);
+                }
                 self.sponsor.handle_input(now, input);
                 Part::Sponsor
             }
@@ -112,6 +115,7 @@ impl Node {
             }
             HandOver::Balance(event) => {
                 self.with_balance(|balance, parts| balance.handle(now, event, parts));
+                self.link_for_measuring();
                 Part::Balance
             }
             HandOver::Metering(event) => {

@@ -5,6 +5,7 @@ mod common;
 mod billing;
 mod controllers;
 mod rollouts;
+mod round_trips;
 mod converge;
 mod countries;
 mod crowd;

@@ -6,6 +6,7 @@ use bocage_protocol::{
     cell::fixture::{self, FOUNDED},
     codec,
     membership::{Presence, Verdict},
+    placement::Measurements,
     record::{Keyring, Known, Record, RecordSet},
     route::Binding,
     shares::{Holdings, MeshView, Shares, tally},
@@ -31,6 +32,7 @@ fn run(bytes: &[u8]) {
         let content = &known.body.content;
         let _ = codec::decode::<Offer>("offer", content);
         let _ = codec::decode::<Summary>("summary", content);
+        let _ = Measurements::read(content);
         if let Ok(holdings) = codec::decode::<Holdings>("holdings", content) {
             let rows = tally(holdings.rows.iter().take(4).map(|row| (row.operator, &holdings)));
             let _ = Shares::of(&MeshView { cap_permille: Some(400), rows, ..MeshView::default() }).has_excess();

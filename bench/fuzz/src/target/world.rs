@@ -21,6 +21,7 @@ use bocage_protocol::{
     identity::Signed,
     machine::Machine,
     membership::{self, Contact, Liveness, Parcel, Presence, Sums, Verdict},
+    placement::Measurements,
     random::Seed,
     reach,
     record::{Header, Kind, Known, Order, Record, RecordBody, Scope, Settled, Subject, Tier},
@@ -95,6 +96,7 @@ pub(super) fn records() -> Named<Record> {
     let at = FOUNDED.0;
     let holdings =
         Holdings { rows: vec![Row::empty(law, bocage_protocol::id::OperatorId([1; 32]))], offer: Some(offer.clone()) };
+    let measured = Measurements::from_iter([(about, 12)]).beside(holdings.clone());
     named([
         ("presence", says(host, Kind::PRESENCE, home, itself, at, codec::encode(&presence))),
         ("offer", says(host, Kind::OFFER, home, itself, at, codec::encode(&offer))),
@@ -107,6 +109,7 @@ pub(super) fn records() -> Named<Record> {
         ),
         ("binding", says(host, Kind::BINDING, Scope::Mesh, binding.subject(), at, codec::encode(&binding))),
         ("holdings", says(host, Kind::HOLDINGS, Scope::Mesh, itself, at, codec::encode(&holdings))),
+        ("holdings-measured", says(host, Kind::HOLDINGS, Scope::Mesh, itself, at + 1, measured)),
         ("subscribers", says(host, Kind(99), Scope::Subscribers, Subject([5; 32]), at, Blob::from("?"))),
     ])
 }

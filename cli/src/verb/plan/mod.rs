@@ -1,4 +1,5 @@
 //! `bocage plan [PATH]`: the plan that a deploy would make, with price, what it survives, and why. Changes nothing.
+pub(crate) mod distances;
 mod outline;
 mod tiers;
 
@@ -8,8 +9,7 @@ use bocage_billing::{margin, text::percent};
 use bocage_node::control::api::Plan as Shown;
 use bocage_protocol::{
     cell::{billing::Amount, state::RULES_OF_SOVEREIGNTY},
-    placement::{Policy, estimated_round_trip},
-    time::millis,
+    placement::Policy,
 };
 use clap::Args;
 
@@ -50,7 +50,9 @@ impl Plan {
         let (manifest, outline) =
             Box::pin(self.outline(&control, &tenant, project, existing.as_ref(), group.as_ref())).await?;
         let (app, policy) = (&manifest.app, &manifest.policy);
-        let plan = control.plan(policy).await.map_err(|it| super::deploy::mention_old_nodes(it, policy))?;
+        let (plan, distances) = distances::plan(&control, tenant.id(), &manifest)
+            .await
+            .map_err(|it| super::deploy::mention_old_nodes(it, policy))?;
         let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
         let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing.as_ref()?, policy, &plan));
         let price_ceiling =
@@ -65,7 +67,6 @@ impl Plan {
         if !outline.is_complete {
             at.say.step("The price excludes the storage of images and site files, which were not read.");
         }
-        let fsync_ms = fsync_ms(&plan).filter(|_| policy.has_volumes());
         let quote = quote(&control, policy, &plan, ceiling).await;
         let margin_basis_points = match existing.as_ref().filter(|it| it.full.status.billing.billing_hoster.is_some()) {
             Some(app) => app.full.contract.clauses.margin_basis_points,
@@ -77,7 +78,7 @@ impl Plan {
         at.say.result(
             &Planned {
                 plan,
-                fsync_ms,
+                distances,
                 month_min_micros,
                 month_max_micros,
                 margin_basis_points,
@@ -111,8 +112,8 @@ pub(crate) async fn require_sovereignty(control: &Control, feature: &str) -> Res
 struct Planned {
     #[serde(flatten)]
     plan: Shown,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fsync_ms: Option<u64>,
+    #[serde(flatten)]
+    distances: distances::Distances,
     month_min_micros: Option<u64>,
     month_max_micros: Option<u64>,
     /// Included in the two amounts above, and in no other.
@@ -170,20 +171,6 @@ fn cost(policy: &Policy, plan: &Shown, quote: Option<[Amount; 2]>, margin: u32) 
     )
 }
 
-/// The estimated round trip from the instance to the nearest quorum.
-fn fsync_ms(plan: &Shown) -> Option<u64> {
-    let writer = plan.placed.iter().find(|it| it.role == "instance")?;
-    let round_trips = plan.placed.iter().filter(|it| it.role == "voter").map(|voter| {
-        if voter.node_id == writer.node_id {
-            return Some(0);
-        }
-        estimated_round_trip(writer.jurisdiction.parse().ok()?, voter.jurisdiction.parse().ok()?).map(millis)
-    });
-    let mut round_trips: Vec<_> = round_trips.collect::<Option<_>>()?;
-    round_trips.sort_unstable();
-    round_trips.get(round_trips.len() / 2).copied()
-}
-
 fn places(plan: &Shown) -> String {
     say::table(
         ["ROLE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "REASON"],
@@ -200,17 +187,14 @@ fn places(plan: &Shown) -> String {
     )
 }
 
-fn shown(Planned { plan, fsync_ms, price_ceiling, outline, .. }: &Planned, cost: &str) -> String {
+fn shown(Planned { plan, distances, price_ceiling, outline, .. }: &Planned, cost: &str) -> String {
     let mut text = places(plan);
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
     let _ = writeln!(text, "costs {cost}");
     if let Some(most) = price_ceiling {
         let _ = writeln!(text, "{}", ceiling::describe(most));
     }
-    if let Some(ms) = fsync_ms {
-        let _ =
-            writeln!(text, "each fsync takes about {ms} ms more than on a local disk, estimated from the countries");
-    }
+    text.push_str(&distances.text());
     text.push_str(&outline.text());
     if !plan.rejected.is_empty() {
         text.push_str("\nrejected nodes\n");

@@ -21,6 +21,7 @@ mod rescue;
 mod roles;
 mod routes;
 mod tcp;
+mod round_trips;
 mod contracts;
 mod rollouts;
 mod settings;

@@ -295,7 +295,7 @@ fn nth(n: usize) -> String {
 }
 
 /// No longer than a genesis may hold: a site's name is as long as its operator likes.
-fn cut(mut why: String) -> String {
+pub(super) fn cut(mut why: String) -> String {
     if why.len() > WHY_BYTES_MAX {
         let end = (0..=WHY_BYTES_MAX - '…'.len_utf8()).rev().find(|at| why.is_char_boundary(*at)).unwrap_or(0);
         why.truncate(end);

@@ -26,6 +26,14 @@ pub(super) struct Feasible<'a> {
     pub(super) hosts: bool,
     pub(super) replica_price: u64,
     pub(super) instance_price: u64,
+    /// How far it is from the app that this one should be near. Lower is closer.
+    pub(super) band: usize,
+}
+
+impl Feasible<'_> {
+    pub(super) fn location(&self) -> super::Location {
+        (self.capacity.offer.node, self.capacity.by.standing.jurisdiction)
+    }
 }
 
 /// What the first stage leaves.
@@ -132,7 +140,7 @@ fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>
     }
     let replica_price = capacity.offer.price.per_hour(&policy.replica);
     let instance_price = capacity.offer.price.per_hour(&policy.instance);
-    Ok(Feasible { capacity, home, votes, copies, hosts, replica_price, instance_price })
+    Ok(Feasible { capacity, home, votes, copies, hosts, replica_price, instance_price, band: 0 })
 }
 
 /// Prices in two currencies cannot be compared or added. Where the tenant names none, the plan is made in the one in

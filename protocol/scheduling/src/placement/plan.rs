@@ -7,10 +7,10 @@ use bocage_base::{
 };
 
 use super::{
-    Current, INSTANCES_MAX, Placed, Plan, Policy, Request, Unplaceable, Want,
+    Current, INSTANCES_MAX, Locality, Placed, Plan, Policy, Request, RoundTrips, Unplaceable, Want,
     explain::{self, Asked, Rule},
     feasible::{self, Reason, Sifted},
-    grade, proximity,
+    grade, measured, near,
     rank::{self, Aim, Ranked},
     spread::{self, Loads},
     steering::Barred,
@@ -28,7 +28,7 @@ pub const MICRO: u64 = 1_000_000;
 /// # Errors
 /// When nobody could keep it, with the rule that failed and what would make it work.
 pub fn plan<'a>(request: &Request, inventory: impl IntoIterator<Item = &'a Capacity>) -> Result<Plan, Unplaceable> {
-    planned(request, inventory, Aim::Best, &Barred::default())
+    planned(request, inventory, Aim::Best, &Barred::default(), &Locality::default())
 }
 
 /// As [`plan`], with the same rules, but among those who may serve whoever is ranked lowest comes first, and jurisdictions
@@ -41,7 +41,7 @@ pub fn plan_ranked<'a>(
     inventory: impl IntoIterator<Item = &'a Capacity>,
     rank: &dyn Fn(&Capacity) -> u64,
 ) -> Result<Plan, Unplaceable> {
-    planned(request, inventory, Aim::By(rank), &Barred::default())
+    planned(request, inventory, Aim::By(rank), &Barred::default(), &Locality::default())
 }
 
 pub(super) fn planned<'a>(
@@ -49,6 +49,7 @@ pub(super) fn planned<'a>(
     inventory: impl IntoIterator<Item = &'a Capacity>,
     aim: Aim<'_>,
     barred: &Barred,
+    locality: &Locality,
 ) -> Result<Plan, Unplaceable> {
     if let Some(message) = contradiction(&request.policy) {
         return Err(Unplaceable { rule: Rule::Policy, message });
@@ -61,17 +62,18 @@ pub(super) fn planned<'a>(
     if let Want::Replica { replaces } | Want::Copy { replaces, .. } = request.want {
         leave_out_members(request, replaces.map(|replica| replica.0), &mut sifted);
     }
-    let best = Draft::make(request, &sifted, aim)
+    let best = Draft::make(request, &sifted, aim, &locality.round_trips)
         .map_err(|error| explain::unsupported(&request.policy, &sifted).unwrap_or(error))?;
+    let best = near::closer(request, &sifted, &best, locality).unwrap_or(best);
     if best.within_price(request) {
-        return Ok(best.finish(request, &sifted));
+        return Ok(best.finish(request, &sifted, locality));
     }
-    let cheapest = Draft::make(request, &sifted, Aim::Cheapest)?;
+    let cheapest = Draft::make(request, &sifted, Aim::Cheapest, &locality.round_trips)?;
     match (request.policy.max_price, sifted.currency) {
         (Some(limit), Some(currency)) if !cheapest.within_price(request) => {
             Err(explain::too_dear(limit.minor, cheapest.price_per_hour, currency))
         }
-        _ => Ok(cheapest.finish(request, &sifted)),
+        _ => Ok(cheapest.finish(request, &sifted, locality)),
     }
 }
 
@@ -117,30 +119,42 @@ fn staying_votes(request: &Request, replaces: Option<u64>) -> impl Iterator<Item
 }
 
 /// A choice before it is explained.
-struct Draft<'a> {
-    voters: Vec<Ranked<'a>>,
-    instances: Vec<Ranked<'a>>,
+pub(super) struct Draft<'a> {
+    pub(super) voters: Vec<Ranked<'a>>,
+    pub(super) instances: Vec<Ranked<'a>>,
     /// Replicas that stay beside the new ones.
     others: Vec<&'a VoterPlace>,
     loads: Loads,
-    price_per_hour: u64,
+    pub(super) price_per_hour: u64,
 }
 
 impl<'a> Draft<'a> {
-    fn make(request: &'a Request, sifted: &Sifted<'a>, aim: Aim<'_>) -> Result<Self, Unplaceable> {
+    pub(super) fn make(
+        request: &'a Request,
+        sifted: &Sifted<'a>,
+        aim: Aim<'_>,
+        round_trips: &RoundTrips,
+    ) -> Result<Self, Unplaceable> {
         match request.want {
-            Want::All => Self::all(request, sifted, aim),
-            Want::Replica { replaces } => Self::replica(request, sifted, aim, replaces.map(|replica| replica.0)),
+            Want::All => Self::all(request, sifted, aim, round_trips),
+            Want::Replica { replaces } => {
+                Self::replica(request, sifted, aim, round_trips, replaces.map(|replica| replica.0))
+            }
             Want::Instance => Self::instance(request, sifted, aim),
             Want::InstanceOn(node) => Self::instance_on(request, sifted, aim, node),
             Want::Copy { law, replaces } => Self::copy(request, sifted, aim, law, replaces.map(|replica| replica.0)),
         }
     }
 
-    fn all(request: &Request, sifted: &Sifted<'a>, aim: Aim<'_>) -> Result<Self, Unplaceable> {
+    fn all(
+        request: &Request,
+        sifted: &Sifted<'a>,
+        aim: Aim<'_>,
+        round_trips: &RoundTrips,
+    ) -> Result<Self, Unplaceable> {
         let policy = &request.policy;
         let wanted = usize::try_from(policy.voters).unwrap_or(usize::MAX);
-        let voters = proximity::voters(policy, &sifted.feasible, aim, request.salt)
+        let voters = measured::voters(policy, &sifted.feasible, aim, request.salt, round_trips)
             .map_err(|shortage| explain::shortage(policy, sifted, shortage, wanted))?;
         let mut loads = Loads::default();
         for voter in &voters {
@@ -169,11 +183,13 @@ impl<'a> Draft<'a> {
         request: &'a Request,
         sifted: &Sifted<'a>,
         aim: Aim<'_>,
+        round_trips: &RoundTrips,
         replaces: Option<u64>,
     ) -> Result<Self, Unplaceable> {
         let policy = &request.policy;
-        let others: Vec<_> = staying_votes(request, replaces).map(|current| &current.standing).collect();
-        let voter = proximity::newcomer(policy, &sifted.feasible, &others, aim, request.salt)
+        let votes: Vec<_> = staying_votes(request, replaces).collect();
+        let others = votes.iter().map(|current| &current.standing).collect();
+        let voter = measured::newcomer(policy, &sifted.feasible, &votes, aim, request.salt, round_trips)
             .map_err(|shortage| explain::newcomer_shortage(policy, sifted, shortage))?;
         let instances = request.current.iter().filter(|current| current.role == Role::Instance);
         let stays = staying(request, replaces).chain(instances).map(|current| current.price_per_hour);
@@ -237,13 +253,13 @@ impl<'a> Draft<'a> {
         Ok(Self { voters: vec![copy], instances: Vec::new(), others, loads, price_per_hour })
     }
 
-    fn within_price(&self, request: &Request) -> bool {
+    pub(super) fn within_price(&self, request: &Request) -> bool {
         request.policy.max_price.is_none_or(|limit| {
             u128::from(self.price_per_hour) * u128::from(HOURS_A_MONTH) <= u128::from(limit.minor) * u128::from(MICRO)
         })
     }
 
-    fn finish(self, request: &Request, sifted: &Sifted<'_>) -> Plan {
+    fn finish(self, request: &Request, sifted: &Sifted<'_>, locality: &Locality) -> Plan {
         let policy = &request.policy;
         let votes = |voter: &&Ranked<'_>| voter.of.home;
         let new = self.voters.iter().filter(votes).map(|voter| &voter.of.capacity.by.standing);
@@ -269,7 +285,11 @@ impl<'a> Draft<'a> {
         let asked = Asked::of(&self.instances, &sifted.feasible, |of| of.hosts.then_some(of.instance_price));
         let place_instance = |host: &Ranked<'_>| {
             let by_a_voter = self.loads.voting.contains(&host.node());
-            placed(host, host.of.instance_price, explain::instance(policy, host, by_a_voter, &asked))
+            let mut why = explain::instance(policy, host, by_a_voter, &asked);
+            if let Some(distance) = locality.distance(host.of.location()) {
+                why = explain::cut(format!("{why}; near: {distance}"));
+            }
+            placed(host, host.of.instance_price, why)
         };
         let instances = self.instances.iter().map(place_instance).collect();
         let currency = sifted.currency.filter(|_| !chosen.is_empty());

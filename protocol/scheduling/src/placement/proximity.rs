@@ -1,6 +1,6 @@
 //! Keeps the voters of an app with volumes close together, because each fsync costs a round trip between them.
 //!
-//! No node measures the round trips among candidates, so they are estimated from the nodes' countries.
+//! This choice goes by the nodes' countries alone. `measured` replaces it where it can.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -62,7 +62,7 @@ fn around<'a>(feasible: &[Feasible<'a>], centre: Jurisdiction, radius: u128) -> 
 }
 
 /// The radii to try, and a policy under which closeness costs no fault tolerance.
-fn search(policy: &Policy, aim: Aim<'_>) -> (&'static [u128], Policy) {
+pub(super) fn search(policy: &Policy, aim: Aim<'_>) -> (&'static [u128], Policy) {
     let radii = if policy.has_volumes() && aim.spreads() { &RADII[..] } else { &[] };
     (radii, Policy { allow_degraded: false, ..policy.clone() })
 }

@@ -157,19 +157,19 @@ pub(super) struct Loads {
     taken: BTreeMap<NodeId, Resources>,
 }
 
-/// Up to `count` nodes for instances, among `hosts`: each next one at the operator with the fewest, a voter's node before
-/// others, then by rank.
+/// Up to `count` nodes for instances, among `hosts`: each next one at the operator with the fewest, then the closest
+/// band, a voter's node before others, then by rank.
 pub(super) fn instances<'a>(
     hosts: impl Iterator<Item = Ranked<'a>>,
     need: &Resources,
     loads: &mut Loads,
     count: usize,
 ) -> Vec<Ranked<'a>> {
-    type Key = (bool, Score, NodeId);
+    type Key = (usize, bool, Score, NodeId);
     let mut nodes = BTreeMap::<NodeId, Ranked<'a>>::new();
     let mut at = BTreeMap::<OperatorId, BTreeSet<Key>>::new();
     for host in hosts.filter(|host| loads.has_room(host, need)) {
-        let key = (!loads.voting.contains(&host.node()), host.score, host.node());
+        let key = (host.of.band, !loads.voting.contains(&host.node()), host.score, host.node());
         at.entry(standing(&host).operator).or_default().insert(key);
         nodes.insert(host.node(), host);
     }
@@ -182,7 +182,7 @@ pub(super) fn instances<'a>(
     let mut chosen = Vec::new();
     while chosen.len() < count {
         let Some((load, key, operator)) = operators.pop_first() else { break };
-        let host = nodes[&key.2];
+        let host = nodes[&key.3];
         chosen.push(host);
         loads.host(&host, need);
         let Some(keys) = at.get_mut(&operator) else { continue };

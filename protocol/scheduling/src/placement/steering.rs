@@ -11,7 +11,7 @@ use bocage_base::{
 };
 use bocage_membership::identity::Certified;
 
-use super::{Placing, Plan, Policy, Reason, Request, Unplaceable, Want, plan::planned, plan_by, rank::Aim};
+use super::{Locality, Placing, Plan, Policy, Reason, Request, Unplaceable, Want, plan::planned, plan_by, rank::Aim};
 use crate::{
     capacity::Capacity,
     shares::{Measure, Shares},
@@ -59,6 +59,17 @@ impl Steering<'_> {
         request: &Request,
         inventory: impl IntoIterator<Item = &'a Capacity>,
     ) -> Result<Plan, Unplaceable> {
+        self.plan_in(&Locality::default(), placing, request, inventory)
+    }
+
+    /// As [`Self::plan`], by measured round trips and close to another app.
+    pub fn plan_in<'a>(
+        &self,
+        locality: &Locality,
+        placing: Option<&dyn Placing>,
+        request: &Request,
+        inventory: impl IntoIterator<Item = &'a Capacity>,
+    ) -> Result<Plan, Unplaceable> {
         let policy = &request.policy;
         let (qualified, unqualified): (Vec<_>, Vec<_>) =
             inventory.into_iter().partition(|node| self.objection(policy, node).is_none());
@@ -68,8 +79,9 @@ impl Steering<'_> {
         for current in &mut request.current {
             current.standing.operator = self.owner(policy, current.standing.operator);
         }
-        let mut plan =
-            self.best(placing, &request, &nodes).map_err(|error| self.explain(error, policy, &nodes, &unqualified))?;
+        let mut plan = self
+            .best(locality, placing, &request, &nodes)
+            .map_err(|error| self.explain(error, policy, &nodes, &unqualified))?;
         for placed in plan.voters.iter_mut().chain(&mut plan.instances) {
             if let Some(node) = qualified.iter().find(|node| node.offer.node == placed.node) {
                 placed.standing.operator = node.by.operator;
@@ -91,6 +103,7 @@ impl Steering<'_> {
 
     fn best(
         &self,
+        locality: &Locality,
         placing: Option<&dyn Placing>,
         request: &Request,
         nodes: &[Cow<'_, Capacity>],
@@ -98,7 +111,7 @@ impl Steering<'_> {
         let attempt = |request: &Request, barred: &Barred| {
             let nodes = nodes.iter().map(AsRef::as_ref);
             let mut plan = match placing {
-                None => planned(request, nodes, Aim::Best, barred)?,
+                None => planned(request, nodes, Aim::Best, barred, locality)?,
                 Some(_) => plan_by(placing, request, nodes.filter(|node| !barred.contains(node.offer.node)))?,
             };
             for (node, reason) in &mut plan.rejected {
@@ -122,8 +135,11 @@ impl Steering<'_> {
             // It would repeat the plain one.
             attempts.pop();
         }
+        // A level that only distances brought about is no reason to exceed the cap.
+        let by_countries =
+            || planned(request, nodes.iter().map(AsRef::as_ref), Aim::Best, &Barred::default(), &Locality::default());
         let is_as_safe = |plan: &Plan| {
-            plan.grade >= plain.grade
+            (plan.grade >= plain.grade || (placing.is_none() && by_countries().is_ok_and(|it| plan.grade >= it.grade)))
                 && plan.voters.len() >= plain.voters.len()
                 && plan.instances.len() >= plain.instances.len()
         };

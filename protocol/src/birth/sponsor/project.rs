@@ -127,6 +127,7 @@ pub(super) struct Project {
     pub(super) content: Option<(ContentHash, u64)>,
     /// The cell that gets the release, once it is known.
     pub(super) cell: Option<Box<Description>>,
+    pub(super) locality: placement::Locality,
     pub(super) rounds: u32,
     /// Who said no, and why.
     pub(super) exclude: BTreeMap<NodeId, String>,
@@ -216,6 +217,7 @@ impl Project {
             purpose,
             content,
             cell: None,
+            locality: placement::Locality::default(),
             rounds: 0,
             exclude: BTreeMap::new(),
             declined: BTreeSet::new(),
@@ -419,7 +421,7 @@ impl Project {
                     && ceiling
                         .is_none_or(|most| most.allows(&self.policy, it.by.standing.jurisdiction, per_hour, currency))
             });
-            steering.plan(placing, &request, candidates)
+            steering.plan_in(&self.locality, placing, &request, candidates)
         };
         // A named operator is better than a missing replica, but no better than itself.
         let needs_anybody = !integrity.named.is_empty() && (rejoins.is_some() || !replaces_named);
@@ -460,7 +462,9 @@ impl Project {
             Goal::Seek { description, .. } => u32::try_from(description.leases.len()).unwrap_or(u32::MAX),
             Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => self.policy.scale.min,
         };
-        CANDIDATES.max(instances.saturating_add(CANDIDATES / 2))
+        // The closest nodes need not be among the cheapest.
+        let least = if self.locality.near.is_empty() { CANDIDATES } else { 2 * CANDIDATES };
+        least.max(instances.saturating_add(CANDIDATES / 2))
     }
 
     /// Whether a host's grants are what the plan asked of it, at the price that it offered: a cell takes no others.

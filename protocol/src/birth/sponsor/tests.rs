@@ -362,3 +362,21 @@ fn a_gate_that_names_what_does_not_count_leaves_the_word_to_the_other() {
     story.gate_answers(asked[0].0, request, vec![(forged, vec![story.gates[1].address()])]);
     assert_eq!(story.drain(), []);
 }
+
+#[test]
+fn a_plan_goes_on_if_the_app_to_be_near_does_not_answer() {
+    let here = TestNode::new("ada", "ada-1", "attic", "FR");
+    let mut sponsor = Sponsor::new(here.identity.clone(), mesh(), "localhost".into(), None);
+    sponsor.locate(Arc::default(), Some(CellId::of(b"db")));
+    let context = Context::until(RequestId(7), START.instant + Duration::from_secs(10));
+    sponsor.handle_input(START, Input::Start { context, goal: Box::new(Goal::Plan { policy: Box::new(policy()) }) });
+    let mut story = Story { sponsor, here, ..Story::begin() };
+    let [Output::Call { call, .. }] = story.drain()[..] else { panic!("it asks where that app runs") };
+    let late = after(GATHER_MAX * PATIENT_TIMES);
+    story.sponsor.handle_timeout(late);
+    let [Output::AskHere { request, .. }] = story.drain()[..] else { panic!("it gathers candidates") };
+    story.sponsor.handle_input(late, Input::Called { call, result: Err(Refusal::definite(Code::Timeout, "late")) });
+    assert_eq!(story.drain(), []);
+    story.market_answers(request);
+    assert!(is_planned(&story.drain()));
+}
