@@ -225,3 +225,31 @@ async fn replicas_refuse_a_node_outside_the_app() {
     assert_eq!(ask(Command::Bring { content, size_bytes_max, from }).await.unwrap_err().code, Code::NotFound);
     futures::future::try_join_all(daemons.into_iter().map(|daemon| daemon.run_until(async {}))).await.unwrap();
 }
+
+/// The node in China, as its own tenant, names another tenant's component and takes a replica of that app.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_peer_gets_no_component_by_naming_its_hash() {
+    let folder = tempfile::tempdir().unwrap();
+    let daemons = start_all(folder.path()).await;
+    let [owner, other] = ["owner", "other"].map(|name| KeyFile::generate(Kind::Tenant, name, wall()));
+    let content = ContentHash::of(include_bytes!("../../../examples/guestbook/guestbook.wasm"));
+    let owners = |node: &str| folder.path().join(format!("{node}/content/{:.2}/{content}.owners", content.to_string()));
+    // As an upload records it. The other nodes learn it with the bytes.
+    std::fs::create_dir_all(owners("alder").parent().unwrap()).unwrap();
+    std::fs::write(owners("alder"), owner.genesis().unwrap().tenant().0).unwrap();
+    deploy(&daemons[0], folder.path(), &owner, |manifest| manifest.policy.away.clear()).await;
+    deploy(&daemons[4], folder.path(), &other, |it| (it.policy.scale.min, it.policy.scale.max) = (1, 1)).await;
+
+    let ask = |node: usize, command| daemons[node].node.ask(Ask::within(Duration::from_secs(30)), command);
+    let joins = async {
+        while ask(2, Command::AuthoriseFetch { content, peer: daemons[4].id }).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(2), joins).await.expect("it hosts an app that names the hash");
+    let bring = || ask(4, Command::Bring { content, size_bytes_max: 64 << 20, from: vec![daemons[2].id] });
+    assert_eq!(bring().await.unwrap_err().code, Code::NotFound);
+    std::fs::write(owners("cornel"), other.genesis().unwrap().tenant().0).unwrap();
+    assert_eq!(bring().await, Ok(Reply::Done), "only the ownership was missing");
+    futures::future::try_join_all(daemons.into_iter().map(|daemon| daemon.run_until(async {}))).await.unwrap();
+}

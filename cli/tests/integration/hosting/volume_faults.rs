@@ -104,7 +104,12 @@ mod slow {
     #[test]
     #[ignore = "slow"]
     fn an_operator_that_alters_blocks_and_their_checksums_is_named_and_its_copy_repaired() {
-        let (mesh, host, node) = &guarded(3);
+        let (mesh, host, standby) = &guarded(3);
+        let ranks_last = |node: usize, through: usize| {
+            let survey = mesh.json(&format!("recover notes --look --node {}", mesh.field(through, "control")));
+            survey["survivors"][2]["node_id"] == mesh.field(node, "node_id")
+        };
+        let node = &if ranks_last(*standby, 0) { 3 - standby - mesh.host_of("notes") } else { *standby };
         mesh.sh("bocage volumes snapshot notes");
         let generation = PathBuf::from(mesh.sh(&format!("ls -d {}/*/replica-*", groups(mesh, *node))).trim());
         eventually("a checkpoint has the note", || tamper::is_indexed(&generation, b"one\n"));
@@ -116,6 +121,33 @@ mod slow {
         mesh.await_output(&note_at(mesh, *node), "one");
         mesh.await_repair("notes");
         mesh.await_page(0, host, "/note", "one");
+
+        assert!(mesh.indices().all(|through| ranks_last(*node, through)), "a recovery avoids the named copy");
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_replica_behind_the_log_and_a_dead_voter_are_reported_and_recovered_from() {
+        let (mesh, host, behind) = &guarded(3);
+        let writer = mesh.host_of("notes");
+        while_stopped(mesh, *behind, || {
+            // More than the log keeps for an absent member.
+            let churn = "for i in $(seq 40); do dd if=/dev/urandom of=/www/big bs=1M count=4 conv=fsync,notrunc; done";
+            mesh.sh(&format!("bocage exec notes -- sh -ec '{churn}'"));
+            note(mesh, "two");
+            let first = format!("ls {}/*/replica-*/*", groups(mesh, writer));
+            eprintln!("{}", mesh.sh(&first));
+            mesh.burn(3 - behind - writer);
+        });
+        let through = format!("bocage --node {}", mesh.field(*behind, "control"));
+        for _ in 0..8 {
+            eprintln!("{}", mesh.tries(&format!("sleep 12; {through} status notes 2>&1 | grep -v '^$' | head -8; {through} recover notes --look 2>&1")).out);
+        }
+        mesh.await_output(&format!("{through} status notes"), "The volumes have no quorum");
+        mesh.sh(&format!("{through} recover notes --yes --accept-fork"));
+        mesh.await_page(writer, host, "/note", "two");
+        note(mesh, "three");
+        mesh.await_output(&note_at(mesh, *behind), "three");
     }
 
     #[test]

@@ -103,9 +103,11 @@ impl Contents for Memory {
     }
 }
 
-/// Reads `bytes` as a row, an image, an archive, a replay, a log entry and messages from a peer. It must never panic.
+/// Reads `bytes` as a row, an image, an archive, a replay, a seal, a log entry and messages from a peer. It must never
+/// panic.
 pub fn fuzz(bytes: &[u8]) {
     crate::archive::fuzz(bytes);
+    super::motion::fuzz(bytes);
     crate::replay::sample::fuzz(bytes);
     let _ = (Inode::parse(&Data::copy(bytes)), batch::Entry::parse(&Data::copy(bytes)), decode::<Packet>(bytes));
     if let Ok(mut image) = Image::open(bytes) {
@@ -163,6 +165,7 @@ pub fn fuzz_seeds() -> Vec<Vec<u8>> {
     ]
     .into_iter()
     .chain(sample::seeds())
+    .chain(super::motion::fuzz_seed())
     .collect()
 }
 
