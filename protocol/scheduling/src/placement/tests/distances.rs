@@ -79,7 +79,7 @@ fn older_nodes_read_holdings_with_measurements() {
     let content =
         |peers: u8| (0..peers).map(|it| (NodeId([it; 32]), 9)).collect::<Measurements>().beside(Holdings::default());
     assert_eq!(content(0), codec::encode(&Holdings::default()));
-    assert_eq!(codec::decode("holdings", &content(32)), Ok(Holdings::default()));
+    assert_eq!(codec::decode("holdings", &content(32)).ok(), Some(Holdings::default()));
     assert_eq!([0, 32, 33].map(|peers| Measurements::read(&content(peers)).is_some()), [false, true, false]);
 }
 
