@@ -1,6 +1,6 @@
 //! Whether a group's parts fit together, and one health for all of them.
 
-use bocage_node::control::api::AppHealth;
+use bocage_node::control::events::AppHealth;
 
 use super::Group;
 

@@ -6,7 +6,7 @@ use bocage_workload::App;
 use crate::failure::{Exit, Failure};
 
 /// States in the policy what the settings need of a node.
-pub(super) fn reserve(Manifest { env, policy, .. }: &mut Manifest) {
+pub(crate) fn reserve(Manifest { env, policy, .. }: &mut Manifest) {
     let needs = Network::of(env).needs();
     if needs != Capabilities::NONE {
         policy.needs = Some(policy.needs.unwrap_or(Capabilities::COMPONENT) | needs);

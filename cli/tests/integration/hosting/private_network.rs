@@ -19,7 +19,10 @@ impl Apps {
 
     fn write(&self, app: &str, mode: &str, settings: &str) {
         let image = &self.python;
-        self.mesh.has(&format!("{app}/s.py"), include_str!("../../images/sockets.py"));
+        // A new modification time would make it another workload.
+        if !self.mesh.path(app).exists() {
+            self.mesh.has(&format!("{app}/s.py"), include_str!("../../images/sockets.py"));
+        }
         self.mesh.has(
             &format!("{app}/compose.yaml"),
             format!(

@@ -88,7 +88,7 @@ impl Release {
                 .any(|(_, label, is_ready)| *is_ready && label.inputs == inputs);
         let (cell, number) = (start.instance.cell, start.instance.number);
         let (origins, edge) = (&containers.origins, options.edge.as_ref());
-        let mut network = Network::of(&start.env);
+        let mut network = Network::read(&start.env).map_err(Failed::host)?;
         (network.allow_from, network.group) = (Vec::new(), None);
         let label = Label {
             cell,

@@ -90,7 +90,7 @@ impl Label {
 pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) created: Instant,
-    label: Label,
+    pub(super) label: Label,
     origins: Origins,
     pub(crate) exposure: Arc<Exposure>,
     client: Client,
