@@ -81,6 +81,14 @@ impl Review {
             losses.extend(
                 old.domains.iter().filter(|it| !new.domains.contains(it)).map(|it| format!("drops the domain {it}")),
             );
+            for kept in old.policy.volumes.iter().filter(|_| tenant.token().is_some_and(|it| it.role.is_none())) {
+                if new.policy.volumes.iter().any(|it| it.name == kept.name && it.snapshots < kept.snapshots) {
+                    say::warning(format!(
+                        "volume {} keeps {} snapshots: a token cannot lower that",
+                        kept.name, kept.snapshots
+                    ));
+                }
+            }
             if let Some(price) = old.policy.max_price.filter(|_| new.policy.max_price.is_none()) {
                 say::warning(format!("this deploy removes the max_price of {price}"));
             }

@@ -101,7 +101,11 @@ impl Tenant {
 
     /// `None` for the tenant's own key, and for a token without a role.
     pub(crate) fn role(&self) -> Option<TokenRole> {
-        bocage_protocol::cell::Token::open(self.delegation.as_ref()?)?.role
+        self.token()?.role
+    }
+
+    pub(crate) fn token(&self) -> Option<bocage_protocol::cell::Token> {
+        bocage_protocol::cell::Token::open(self.delegation.as_ref()?)
     }
 
     pub(crate) fn signer(&self) -> Signer {

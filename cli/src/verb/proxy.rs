@@ -64,6 +64,10 @@ impl FromStr for Ports {
 impl Proxy {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let app = Owned::find(at, &self.app).await?;
+        if app.tenant.token().is_some_and(|it| !it.is_at_least(bocage_protocol::cell::TokenRole::Operator)) {
+            return Err(Failure::new(Exit::Unauthorised, "unauthorised", "this token cannot open a proxy")
+                .next("use a token with the operator role"));
+        }
         let Owned { control, cell, .. } =
             group::part_for(app, self.ports.service.as_ref(), Some(self.ports.remote)).await;
         let node = hosts::of_container(&control, cell, self.instance).await?;
@@ -92,7 +96,10 @@ impl Proxy {
         loop {
             tokio::select! {
                 (client, _) = accept(|| listener.accept()) => connections.push(self.forward(&control, cell, client)),
-                Some(ended) = connections.next() => ended.unwrap_or_else(|failure| say::warning(failure.what)),
+                Some(ended) = connections.next() => match ended {
+                    Err(failure) if failure.exit == Exit::Unauthorised => return Err(failure),
+                    ended => ended.unwrap_or_else(|failure| say::warning(failure.what)),
+                },
             }
         }
     }

@@ -119,7 +119,9 @@ async fn create(
     at.say.step(format!(
         "Token {} {} {app} until {}. It is not shown again: store it as the secret BOCAGE_TOKEN{}.",
         id(&granted),
-        role.map_or("can deploy".into(), |role| format!("has the {role} role for")),
+        role.map_or("can deploy, and change the placement and price of".into(), |role| format!(
+            "has the {role} role for"
+        )),
         say::time(granted.delegation.expires.0),
         if token.login.is_some() { "" } else { ", and set BOCAGE_NODE" },
     ));

@@ -131,6 +131,8 @@ pub(super) struct Checkup {
     /// What is wrong with it.
     pub(super) volume_service: Option<&'static str>,
     pub(super) volume_problems: Vec<String>,
+    /// What the apps on this node have proven about it.
+    pub(super) faults: Vec<String>,
     /// Problems with mail and the sign-up page, each with its advice.
     pub(super) customers: Vec<(String, &'static str)>,
     /// The same for public TCP.
@@ -170,6 +172,9 @@ impl Checkup {
         if let Some(problem) = self.volume_service {
             let advice = "start it (systemctl restart bocage-volumes), and read its log or the runner's";
             find(true, format!("the volume service {problem}, so this node's volume replicas are offline"), advice);
+        }
+        for fault in &self.faults {
+            find(true, fault.clone(), "check its disk, and never start it from an older copy of its directory");
         }
         for problem in &self.volume_problems {
             find(true, format!("a volume replica is out of service: {problem}"), "check the runner's disk and log");

@@ -5,6 +5,7 @@ pub mod api;
 pub mod auth;
 pub mod access;
 mod tokens;
+mod validity;
 pub mod domains;
 mod bodies;
 pub mod changes;

@@ -283,7 +283,7 @@ async fn enter(State((control, via)): State<(Shared, Via)>, request: Request, ne
         Ok(read) => read,
         Err(refusal) => return No(refusal).into_response(),
     };
-    if let Some(Err(no)) = token.map(|token| tokens::check_body(&token, parts.uri.path(), &body)) {
+    if let Some(Err(no)) = token.as_ref().map(|token| tokens::check_body(token, parts.uri.path(), &body)) {
         return no.into_response();
     }
     if let Err(no) = sealed::refuse_downgrade(&control, parts.uri.path_and_query().map_or("", |it| it.as_str())).await {
@@ -293,7 +293,15 @@ async fn enter(State((control, via)): State<(Shared, Via)>, request: Request, ne
         Ok(caller) if let Some(refusal) = access::refuse_blocked(via, caller, &parts, &body) => refusal,
         Ok(caller) => {
             parts.extensions.insert(Known(caller));
-            next.run(Request::from_parts(parts, axum::body::Body::from(body))).await
+            let validity = token.map(|token| super::validity::Validity { control: control.clone(), token });
+            if let Some(validity) = &validity {
+                parts.extensions.insert(validity.clone());
+            }
+            let response = next.run(Request::from_parts(parts, axum::body::Body::from(body))).await;
+            match validity {
+                Some(validity) => validity.guard(response),
+                None => response,
+            }
         }
         Err(refusal) => No(refusal).into_response(),
     }

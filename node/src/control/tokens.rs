@@ -2,7 +2,7 @@
 
 use bocage_protocol::{
     cell::{
-        TenantCommand, Token,
+        Description, TenantCommand, Token,
         TokenRole::{self, Deployer, Operator, Viewer},
     },
     id::TenantId,
@@ -28,12 +28,23 @@ pub(super) async fn check(
     path: &str,
 ) -> Result<(), No> {
     let app = describe(control, Known(Caller::Tenant(tenant)), token.delegation.cell).await?;
-    let committed = app.authority.as_ref().and_then(|it| it.token(token.delegation.key, wall()));
-    if app.removed.is_some() || committed.is_none_or(|it| it.role != token.role) {
+    if !is_committed(token, &app) {
         return Err(no(Code::Unauthorised, "the deploy token was revoked: create another with bocage tokens create"));
     }
     let finds_app = method == "GET" && path == format!("/v1/apps?tenant={tenant}&app={}", app.app);
-    if finds_app || allows(token, method, path) { Ok(()) } else { Err(beyond(token, &app.app)) }
+    if finds_app || allows(token, method, path) {
+        return Ok(());
+    }
+    if token.role.is_some() && path.starts_with("/v1/apps?") && path.contains("&app=") {
+        return Err(no(Code::Unauthorised, format!("this token is only for the app {}", app.app)));
+    }
+    let suffices = |role: &TokenRole| allows(&Token::new(token.delegation.clone(), Some(*role)), method, path);
+    Err(beyond(token, &app.app, [Deployer, Operator].into_iter().find(suffices)))
+}
+
+pub(super) fn is_committed(token: &Token, app: &Description) -> bool {
+    let committed = app.authority.as_ref().and_then(|it| it.token(token.delegation.key, wall()));
+    app.removed.is_none() && committed.is_some_and(|it| it.role == token.role)
 }
 
 fn allows(token: &Token, method: &str, path: &str) -> bool {
@@ -79,21 +90,28 @@ fn least_role(method: &str, route: &[&str]) -> Option<TokenRole> {
 
 /// The cell checks commands too, but writes to CRDT stores bypass it.
 pub(super) fn check_body(token: &Token, path: &str, body: &[u8]) -> Result<(), No> {
-    let is_allowed = if path.ends_with("/commands") {
-        decode::<Signed<TenantCommand>>("tenant command", body)?.open().is_ok_and(|it| token.may_sign(&it.action))
-    } else if path.ends_with("/volumes") && !body.is_empty() {
-        matches!(serde_json::from_slice(body), Ok(VolumeAction::Snapshot | VolumeAction::Restore { .. }))
-    } else {
-        true
-    };
-    if is_allowed { Ok(()) } else { Err(beyond(token, "its app")) }
+    if path.ends_with("/commands") {
+        let command = decode::<Signed<TenantCommand>>("tenant command", body)?.open().ok();
+        let may_sign =
+            |role| command.as_ref().is_some_and(|it| Token::new(token.delegation.clone(), role).may_sign(&it.action));
+        if !may_sign(token.role) {
+            return Err(beyond(token, "its app", may_sign(Some(Operator)).then_some(Operator)));
+        }
+    } else if path.ends_with("/volumes")
+        && !body.is_empty()
+        && !matches!(serde_json::from_slice(body), Ok(VolumeAction::Snapshot | VolumeAction::Restore { .. }))
+    {
+        return Err(beyond(token, "its app", None));
+    }
+    Ok(())
 }
 
-fn beyond(token: &Token, app: &str) -> No {
+/// `least` is the lowest role that could be enough.
+fn beyond(token: &Token, app: &str, least: Option<TokenRole>) -> No {
+    let needed = least.map_or("the tenant's key".into(), |role| format!("at least the {role} role"));
     let detail = match token.role {
         None => format!("this deploy token can only deploy, roll back and show the status of {app}"),
-        Some(Operator) => format!("this token's role for {app} is operator, and the request needs the tenant's key"),
-        Some(role) => format!("this token's role for {app} is {role}: use a higher role, or the tenant's key"),
+        Some(role) => format!("this token's role for {app} is {role}, and the request needs {needed}"),
     };
     no(Code::Unauthorised, detail)
 }

@@ -18,7 +18,7 @@ use bocage_protocol::{
     refusal::Code,
 };
 use bocage_task::bridge::Reader;
-use futures::{FutureExt as _, channel::oneshot};
+use futures::{FutureExt as _, channel::oneshot, future::OptionFuture};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
@@ -31,6 +31,7 @@ use tokio_util::io::StreamReader;
 use super::{
     HEADER_BYTES_MAX, HEADERS_MAX, Local,
     routes::{Known, No, Shared, describe, hosted, must_be_tenant, no},
+    validity::Validity,
 };
 use crate::{
     history,
@@ -93,7 +94,7 @@ async fn relay(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Respon
     let stream = with_credit(mesh.open(peer, Purpose::Tunnel).await?);
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection.with_upgrades());
-    let client = Upgrade(hyper::upgrade::on(&mut request));
+    let client = Upgrade(hyper::upgrade::on(&mut request), None);
     *request.version_mut() = http::Version::HTTP_11;
     let response = sender.send_request(request).await?;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -118,14 +119,14 @@ pub(super) fn answer(router: Router, stream: impl AsyncRead + AsyncWrite + Unpin
 }
 
 /// A request's wish to become a byte stream.
-pub(super) struct Upgrade(OnUpgrade);
+pub(super) struct Upgrade(OnUpgrade, Option<Validity>);
 
 impl<S: Send + Sync> FromRequestParts<S> for Upgrade {
     type Rejection = No;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, No> {
         let missing = || no(Code::Invalid, format!("this request needs HTTP/1.1 and `Upgrade: {PROTOCOL}`"));
-        parts.extensions.remove().map(Self).ok_or_else(missing)
+        Ok(Self(parts.extensions.remove().ok_or_else(missing)?, parts.extensions.remove()))
     }
 }
 
@@ -135,8 +136,10 @@ impl Upgrade {
         session: impl FnOnce(TokioIo<Upgraded>) -> F + Send + 'static,
     ) -> Response {
         tokio::spawn(async move {
-            if let Ok(client) = self.0.await {
-                session(TokioIo::new(client)).await;
+            let Ok(client) = self.0.await else { return };
+            tokio::select! {
+                () = session(TokioIo::new(client)).map(drop) => {}
+                Some(()) = OptionFuture::from(self.1.map(Validity::ended)) => {}
             }
         });
         (StatusCode::SWITCHING_PROTOCOLS, [(header::CONNECTION, "upgrade"), (header::UPGRADE, PROTOCOL)])

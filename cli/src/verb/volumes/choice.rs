@@ -42,12 +42,22 @@ pub(crate) async fn choose(
             status::current(control, cell, matches!(wanted, Wanted::Readable | Wanted::Named(_))).await?.status;
         let ask = async |node: &str| {
             let path = hosts::prefix(cell, node);
-            control.probe::<FullVolumes>(&format!("{path}/volumes")).await.map(|state| (path, state))
+            control
+                .long_poll::<FullVolumes>(&format!("{path}/volumes"), Duration::ZERO)
+                .await
+                .map(|state| (path, state))
         };
         let (mut answers, mut stale) =
             (nodes(&status, wanted)?.into_iter().map(ask).collect::<FuturesOrdered<_>>(), Vec::new());
+        let (asked, mut denials) = (answers.len(), Vec::new());
         while let Some(answer) = answers.next().await {
-            let Some((path, state)) = answer else { continue };
+            let (path, state) = match answer {
+                Ok(answer) => answer,
+                Err(failure) => {
+                    denials.extend((failure.exit == Exit::Unauthorised).then_some(failure));
+                    continue;
+                }
+            };
             if state.seen.current
                 && status.volumes.iter().all(|name| state.seen.volumes.iter().any(|it| it.name == *name))
                 && !matches!(wanted, Wanted::Covering(time) if state.history.is_none_or(|it| it.from_ms > time))
@@ -55,6 +65,12 @@ pub(crate) async fn choose(
                 return Ok((path, state));
             }
             stale.push((path, state));
+        }
+        // One node cannot lock the tenant out of the others.
+        if denials.len() == asked
+            && let Some(denial) = denials.pop()
+        {
+            return Err(denial);
         }
         if status.volumes.is_empty() && stale.is_empty() {
             return Err(Failure::new(Exit::NotFound, "no-volumes", format!("{} has no volumes", status.app))

@@ -12,7 +12,10 @@ use bocage_protocol::{
 };
 
 use super::volumes::notes;
-use crate::common::hedge::Demo;
+use crate::common::{
+    hedge::Demo,
+    nodes::{Process, eventually},
+};
 
 #[test]
 fn each_role_runs_its_commands_and_no_others() {
@@ -55,6 +58,18 @@ fn each_role_runs_its_commands_and_no_others() {
         }
     }
     mesh.await_page(0, host, "/note", "one");
+    mesh.tries("BOCAGE_TOKEN=$(bocage tokens create notes --name plain) bocage volumes list notes")
+        .failed(5, &["can only deploy"]);
+
+    mesh.sh("bocage tokens create notes --role operator --name leaver >token");
+    let sessions = ["logs notes -f", "exec notes -- sh -c 'echo open >/proc/1/fd/1; sleep 999'"].map(|command| {
+        Process(mesh.shell(&format!("BOCAGE_TOKEN=$(cat token) exec bocage {command} &>>seen")).spawn().unwrap())
+    });
+    mesh.await_output("cat seen", "open");
+    mesh.sh("bocage tokens revoke notes leaver");
+    for mut session in sessions {
+        eventually("the session fails", || session.0.try_wait().unwrap().is_some_and(|it| !it.success()));
+    }
 }
 
 #[test]
