@@ -11,7 +11,8 @@ use serde_json::Value;
 use super::image;
 use crate::common::{faults::DAEMON, hedge::Demo, nodes::eventually};
 
-const SSHD: &str = "git init -q --bare /data/repo; install -m 600 /keys/host /tmp/host; \
+const SSHD: &str = "git init -q --bare /data/repo; git -C /data/repo config core.fsync all; \
+    install -m 600 /keys/host /tmp/host; \
     exec /usr/sbin/sshd -De -f /dev/null -h /tmp/host -o StrictModes=no -o AuthorizedKeysFile=/keys/user.pub";
 
 fn address(node: usize) -> String {
@@ -101,7 +102,6 @@ x-bocage:
         format!("openssl s_client -connect {host}:5432 -alpn postgresql -verify_return_error -CAfile demo/ca.pem");
     from_client(&format!("{direct} </dev/null"), "ALPN protocol: postgresql");
 
-    mesh.sh("bocage exec hub --service forge -- sync /data/repo/refs/heads/1");
     let node = mesh.host_of("hub");
     mesh.burn(node);
     mesh.sh(&format!("ip addr del {}/32 dev wan", address(node)));
