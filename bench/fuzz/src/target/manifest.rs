@@ -1,5 +1,8 @@
 //! Manifests: text that a tenant writes.
-use bocage_protocol::manifest::Manifest;
+use bocage_protocol::{
+    manifest::Manifest,
+    network::{NETWORK_VARIABLE, Network},
+};
 
 use super::Target;
 
@@ -8,6 +11,13 @@ pub(super) const TARGET: Target =
 
 fn run(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
+    let mut env = vec![(NETWORK_VARIABLE.to_owned(), text.to_owned())];
+    if let Ok(mut network) = Network::read(&env) {
+        // Its numbers may be floats.
+        network.group = None;
+        network.store(&mut env);
+        assert_eq!(Network::read(&env), Ok(network));
+    }
     if let Err(error) = Manifest::parse(text) {
         assert!(!error.to_string().is_empty(), "a manifest that is turned away is told why");
     }
@@ -46,5 +56,14 @@ hold_for = "7d"
 [domains]
 names = ["guestbook.example.org"]
 "#;
-    vec![("whole".into(), whole.as_bytes().to_vec()), ("typo".into(), b"app = \"x\"\n[scael]\nmin = 1e9\n".to_vec())]
+    let network = "app = 'a'\ncontainer.image = 'a'\nnear = 'db'\nallow_from = ['b', { app = 'c', to = 'app:1' }]
+routes = [{ host = 'admin', path = '/api/*', to = 9, strip_prefix = true }]
+tcp = [22, { to = 'app:5432', tls = true, allow = ['192.0.2.0/24', '::1'], proxy_protocol = 'v1' }]";
+    let stored = Manifest::parse(network).expect("the seed is valid").env.remove(0).1;
+    vec![
+        ("network".into(), network.into()),
+        ("network-stored".into(), stored.into()),
+        ("whole".into(), whole.as_bytes().to_vec()),
+        ("typo".into(), b"app = \"x\"\n[scael]\nmin = 1e9\n".to_vec()),
+    ]
 }
