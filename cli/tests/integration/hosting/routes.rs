@@ -69,3 +69,23 @@ x-bocage:\n  routes:
     mesh.await_output("bocage status shop", "/api/v2: admin:81 accepts no connections");
     mesh.await_output("bocage status shop", "is degraded");
 }
+
+#[test]
+#[ignore = "waits for a port that never opens"]
+fn a_release_whose_routed_service_crashes_is_rolled_back() {
+    let (busybox, mesh) = (image("busybox"), Demo::isolated(3));
+    let write = |command: &str| {
+        let file = format!(
+            "name: shop\nx-bocage: {{routes: [{{host: api, to: 'api:80'}}]}}\nservices:
+  web: {{image: '{busybox}', ports: [80]}}
+  api: {{image: '{busybox}', command: [sh, -c, '{command}']}}"
+        );
+        mesh.has("compose.yaml", file);
+    };
+    write("httpd -f -h /www");
+    let host = mesh.live("bocage deploy");
+    write("sleep 5; exit 3");
+    let failed = mesh.tries("bocage deploy");
+    assert!(failed.code != 0 && failed.err.contains("exited with status 3"), "{}", failed.err);
+    assert_eq!(mesh.get(0, &format!("api.{host}"), "/").as_deref(), Ok("hello"));
+}

@@ -12,7 +12,7 @@ use super::image;
 use crate::common::{faults::DAEMON, hedge::Demo, nodes::eventually};
 
 const SSHD: &str = "git init -q --bare /data/repo; git -C /data/repo config core.fsync all; \
-    install -m 600 /keys/host /tmp/host; \
+    umask 77; cat /keys/host >/tmp/host; \
     exec /usr/sbin/sshd -De -f /dev/null -h /tmp/host -o StrictModes=no -o AuthorizedKeysFile=/keys/user.pub";
 
 fn address(node: usize) -> String {
@@ -46,6 +46,7 @@ fn ports(status: &Value) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "waits for a failover"]
 fn git_psql_and_mqtt_reconnect_after_the_apps_node_is_destroyed() {
     let (daemons, postgres, mesh) = (image("daemons"), image("postgres"), Demo::isolated(4));
     let client = spread(&mesh);

@@ -122,6 +122,16 @@ impl Exposure {
         let _ = timeout(OPENING_MAX, opening).await;
     }
 
+    /// Describes a port that is closed because its service has exited, and not because it is slow.
+    pub(super) async fn crash(&self) -> Option<String> {
+        let closed = Some(self.closed()).filter(|it| !it.is_empty())?;
+        let pod = self.dialler.runner.list().await.ok()?.into_iter().find(|it| it.pod == self.dialler.pod)?;
+        pod.services.iter().find_map(|service| {
+            let to = closed.iter().find(|to| to.service.as_ref().is_none_or(|name| *name == service.name))?;
+            Some(format!("{to} accepts no connections: service {} {}", service.name, service.last_exit.as_ref()?))
+        })
+    }
+
     pub(crate) fn closed(&self) -> BTreeSet<Endpoint> {
         self.listed().into_iter().filter(|to| self.dialler.has_accepted(to) == Some(false)).collect()
     }

@@ -183,6 +183,12 @@ impl Prepared for Release {
         }
         runner.pods.launch(spec).await?;
         pod.exposure.until_open().await;
+        if !self.spec.has_served
+            && let Some(why) = pod.exposure.crash().await
+        {
+            runner.pods.stop(&pod.name).await?;
+            return Err(Failed::app(why));
+        }
         self.spec.has_served = true;
         Ok(pod)
     }
