@@ -107,10 +107,11 @@ impl Deployment<'_> {
         Ok(steps)
     }
 
-    /// Whether a new tier's service is serving now, or the main app may not start without it.
+    /// Whether a new tier's service is serving now or takes over the visitors, or the main app needs it to start.
     fn is_needed_meanwhile(&self, split: &Split, tier: &Part) -> bool {
         let running = self.existing.and_then(|it| it.contents.as_ref()?.containers.as_ref());
         running.iter().flat_map(|it| &it.services).any(|it| tier.has(&it.name))
+            || (running.is_some() && split.whole.app.ingress.iter().any(|it| tier.has(&it.service)))
             || split.services(split.main()).flat_map(|it| &it.depends_on).any(|it| tier.has(&it.service))
     }
 

@@ -39,7 +39,8 @@ impl Group {
         let in_use = tiers.iter().filter(|it| record.lists(it.0) && !record.is_bridge);
         let mut all: Vec<_> = in_use.map(|(name, it)| new(&it.state, format!("{name}: {}", it.summary))).collect();
         all.extend(self.silent.iter().map(|(name, it)| new("unknown", format!("{name}: {}.", it.what))));
-        all.push(main.clone());
+        let parts: Vec<_> = tiers.iter().map(|(name, it)| format!(" Its part {name} is {}.", it.state)).collect();
+        all.push(new(&main.state, main.summary.clone() + &parts.concat()));
         let rank = |it: &AppHealth| STATES.iter().position(|state| *state == it.state);
         let gap = self.gap().map(|gap| {
             let state = if self.missing().is_some() && !record.is_bridge { "down" } else { "degraded" };

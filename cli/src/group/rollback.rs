@@ -6,6 +6,7 @@ use bocage_protocol::cell::{TenantAction, rollout::Intent};
 use super::{Group, Member, Retained, removal, undo::Snapshot};
 use crate::{
     authority::Owned,
+    difference::{self, Difference},
     failure::{Exit, Failure},
     restore::Placement,
     verb::deploy::until_running,
@@ -43,6 +44,24 @@ impl Group {
         let [.., Retained { record, .. }, _] = &self.main.releases[..] else { return false };
         let mut tiers = record.tiers.iter().filter_map(|it| self.tier(&it.app));
         record.is_bridge || tiers.any(|it| it.release_of(&record.deploy).is_none())
+    }
+
+    /// What changed in the tiers with this release of the main app, and whether one of them did not start.
+    pub(crate) fn tier_changes(&self, number: u64) -> (Vec<Difference>, bool) {
+        let (mut changes, mut has_failed) = (Vec::new(), false);
+        for tier in &self.tiers {
+            let [old, new] = [1, 0].map(|back| {
+                let main = self.main.releases.iter().find(|it| it.number + back == number)?;
+                tier.releases.iter().find(|it| it.record.deploy == main.record.deploy)
+            });
+            has_failed |= new.is_some_and(|it| it.was_reverted);
+            let own = old.zip(new).map(|(old, new)| difference::of_releases(&old.release, &new.release));
+            for mut change in own.unwrap_or_default() {
+                change.setting = format!("{} of {}", change.setting, tier.name);
+                changes.push(change);
+            }
+        }
+        (changes, has_failed)
     }
 
     pub(crate) async fn roll_back(&self, to: u64) -> Result<Applied, Failure> {

@@ -166,7 +166,7 @@ impl Split {
         let (mut network, main) = (self.public_network(), self.main());
         network.allow_from.retain(|it| it.service.as_ref().is_none_or(|it| part.has(it)));
         if part.app != main.app {
-            (network.routes, network.tcp) = (Vec::new(), Vec::new());
+            (network.routes, network.tcp) = (self.routes_of_tier(part), Vec::new());
             network.near.get_or_insert_with(|| main.app.clone());
         }
         for other in self.parts.iter().filter(|it| it.app != part.app) {
@@ -189,15 +189,23 @@ impl Split {
 
     /// The services of `to` that `from` may connect to, on any port or on one.
     fn reach(&self, from: &Part, to: &Part) -> Vec<(&Service, Option<u16>)> {
-        let (mut reached, exposed) = (Vec::new(), self.exposed());
+        let routed = self.routes_of_tier(from).into_iter().filter_map(|it| Some((it.to.service?, it.to.port)));
+        let exposed = if from.app == self.main().app { self.exposed() } else { routed.collect() };
+        let mut reached = Vec::new();
         for service in self.services(to) {
             if self.services(from).any(|it| networks(it).any(|name| networks(service).any(|it| it == name))) {
                 reached.push((service, None));
-            } else if from.app == self.main().app {
+            } else {
                 reached.extend(exposed.iter().filter(|it| it.0 == service.name).map(|it| (service, Some(it.1))));
             }
         }
         reached
+    }
+
+    /// The public tier has a hostname too, which must not be a way around a route that guards some paths.
+    fn routes_of_tier(&self, part: &Part) -> Vec<Route> {
+        let is_public = self.whole.app.ingress.as_ref().is_some_and(|it| part.has(&it.service));
+        Network::of(&self.whole.manifest.env).routes.into_iter().filter(|it| is_public && it.host.is_none()).collect()
     }
 
     /// The file's settings, with a route in place of a public port that has left the main app.
@@ -253,6 +261,7 @@ x-bocage:
   secrets: {P: generate}
   domains: [shop.example]
   tcp: ['api:22']
+  routes: [{path: /api, to: 'api:90'}]
   allow_from: [{app: admin, to: db}]
   release_command: {service: api, command: migrate}
   cron: [{name: a, schedule: '0 0 * * *', path: /a}, {name: b, schedule: '0 0 * * *', service: db, command: b}]";
@@ -283,7 +292,8 @@ x-bocage:
 
     #[test]
     fn each_setting_goes_to_its_part() {
-        assert_eq!(each(|_, it| it.routes.iter().map(|it| it.to.to_string()).collect()), ["web:80", "", ""]);
+        let routes = each(|_, it| it.routes.iter().map(|it| it.to.to_string()).collect());
+        assert_eq!(routes, ["api:90, web:80", "", "api:90"]);
         assert_eq!(each(|_, it| it.tcp.iter().map(|it| it.to.to_string()).collect()), ["api:22", "", ""]);
         assert_eq!(each(|_, it| Vec::from_iter(it.near)), ["", "shop", "shop"]);
         assert_eq!(each(|it, _| it.manifest.domains), ["shop.example", "", ""]);

@@ -9,9 +9,11 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::{
+    authority::Owned,
     control,
     difference::{self, Difference},
     failure::Failure,
+    group::Group,
     invocation::Invocation,
     say,
 };
@@ -46,7 +48,14 @@ impl Releases {
         // Older nodes lack the details.
         let details = control.octets(&format!("/v1/cells/{cell}/releases")).await;
         let details: Vec<Deployment> = details.and_then(|it| control::decode(&it)).unwrap_or_default();
-        let rows: Vec<_> = releases.into_iter().map(|release| Row::of(release, &details)).collect();
+        let mut rows: Vec<_> = releases.into_iter().map(|release| Row::of(release, &details)).collect();
+        if let Some(group) = Group::glance(&Owned::new(&control, &tenant, cell)).await {
+            for row in &mut rows {
+                let (changes, has_failed) = group.tier_changes(row.release.number);
+                row.changes = row.changes.take().map(|it| it.into_iter().chain(changes).collect());
+                row.reverted |= has_failed;
+            }
+        }
         at.say.result(&rows, |rows| {
             say::table(["RELEASE", "DEPLOYED", "CONTENT", "BY", "CHANGED", ""], rows.iter().rev().map(Row::cells))
         });

@@ -34,7 +34,7 @@ pub(crate) struct Scale {
     app: String,
     #[command(flatten)]
     bounds: Bounds,
-    /// Compose service, if several have replicas [default: the public one; with --max 0, all]
+    /// Compose service, if several have replicas [default: the public one; all with --min 0 --max 0]
     #[arg(long, short)]
     service: Option<String>,
     /// Do not wait for the instances to start

@@ -174,8 +174,12 @@ impl Outline {
 
     pub(super) fn text(&self) -> String {
         let mut text = "\n".to_owned();
-        let pool: Vec<_> = self.limits.iter().filter(|it| it.shares_memory).map(|it| it.memory_bytes).collect();
+        let part_of = |service: Option<&String>| {
+            self.split.as_ref()?.parts.iter().position(|it| service.is_some_and(|name| it.has(name)))
+        };
         for Limit { service, memory_bytes, cpu_millis, shares_memory } in &self.limits {
+            let beside = self.limits.iter().filter(|it| part_of(it.service.as_ref()) == part_of(service.as_ref()));
+            let pool: Vec<_> = beside.filter(|it| it.shares_memory).map(|it| it.memory_bytes).collect();
             let memory = if *shares_memory && pool.len() > 1 {
                 format!("{} of memory, shared by {} services", say::in_bytes(pool.iter().sum()), pool.len())
             } else {
@@ -190,7 +194,8 @@ impl Outline {
         if let Some(scratch) = self.scratch_bytes.map(say::in_bytes) {
             text.extend(self.addresses.iter().flat_map(|line| [line, "\n"]));
             let none = if self.is_complete { "none" } else { "none, unless an image exposes one" };
-            let _ = writeln!(text, "public port: {}\n", self.public_port.as_deref().unwrap_or(none));
+            let name = if self.addresses.is_empty() { "public port" } else { "default HTTP port" };
+            let _ = writeln!(text, "{name}: {}\n", self.public_port.as_deref().unwrap_or(none));
             let rows = self.paths.iter().map(|it| {
                 [&it.service[..], &it.path, if it.kept { "yes" } else { "no" }, &it.source].map(say::printable)
             });

@@ -85,6 +85,9 @@ fn a_failed_or_interrupted_deploy_leads_back_to_the_old_release() {
 
     mesh.tries("STORE=3 BEFORE=false bocage deploy").failed(7, &["shop-web", "All of shop is back on release 2"]);
     assert_eq!(store_version(&mesh), "1");
+    let releases = mesh.ask("releases shop");
+    assert_eq!(texts(&releases[1]["changes"], "setting"), ["content of shop-web"]);
+    assert_eq!(releases[2]["reverted"], true);
     assert!(mesh.tries("bocage rollback shop").err.contains("rolled back already"));
     mesh.await_page(0, &host, "/", "2 1");
 
