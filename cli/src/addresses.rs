@@ -66,6 +66,12 @@ pub(crate) async fn announce(control: &Control, cell: CellId, waits: bool) -> Ve
     all
 }
 
+/// The URL of an app without a default port, unless a route takes all of its own hostname.
+pub(crate) fn in_place_of(all: &[Listed], host: &str) -> Option<String> {
+    let is_root = |it: &Listed| it.address.host == host && it.address.path.as_deref() == Some("");
+    all.iter().find_map(|it| it.url.clone()).filter(|_| !all.iter().any(is_root))
+}
+
 pub(crate) fn table(all: &[Listed]) -> Option<String> {
     let row = |Listed { url, address }: &Listed| {
         [url.as_deref().unwrap_or("none"), &address.to, &clients(&address.allow)].map(say::printable)

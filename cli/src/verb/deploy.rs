@@ -177,6 +177,9 @@ impl Deploy {
         let wait = if self.no_wait || !package.is_public { Duration::ZERO } else { report::FIRST_CERTIFICATE_MAX };
         live.url = report::https_url(&control, cell, wait).await.unwrap_or(live.url);
         let addresses = crate::addresses::announce(&control, cell, !self.no_wait).await;
+        if package.contents.containers.as_ref().is_some_and(|it| it.ingress.is_none()) {
+            live.url = crate::addresses::in_place_of(&addresses, &live.host).unwrap_or(live.url);
+        }
         if let Some(entry) = self.what.catalog_entry()? {
             at.say.step(entry.login(&live.app));
             at.say.step(format!("To see it: bocage secrets get {} {}", live.app, crate::catalog::PASSWORD));

@@ -81,6 +81,7 @@ fn four_apps_in(what: &str, for_s: u64) -> Scenario {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn two_apps_never_have_the_same_port() {
     let (mut controllers, mut reused) = (Controllers::default(), 0);
     controllers.ports = true;
@@ -95,6 +96,7 @@ fn two_apps_never_have_the_same_port() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_port_that_is_given_twice_is_caught() {
     let (scenario, mut buggy) = (four_apps_in("crash", 2), Controllers::default());
     (buggy.ports, buggy.bug) = (true, Some(bocage_protocol::app::Bug::ForgottenPorts));

@@ -40,7 +40,9 @@ x-bocage:\n  routes:
     - {{host: api.example.test, to: 'api:9000'}}"
         );
         mesh.has("compose.yaml", file);
-        mesh.json("deploy")["host"].as_str().unwrap().to_owned()
+        let live = mesh.json("deploy");
+        assert!(live["url"].as_str().unwrap().ends_with("/api"), "{live}");
+        live["host"].as_str().unwrap().to_owned()
     };
     let host = deploy(0);
     let admin = format!("admin.{host}");

@@ -79,7 +79,8 @@ x-bocage:
     };
     let psql = |more: &str, sql: &str| {
         format!(
-            "psql 'host={host} user=app dbname=postgres sslmode=verify-full sslrootcert=demo/ca.pem {more}' -Atc \"{sql}\""
+            "psql 'host={host} user=app dbname=postgres sslmode=verify-full \
+             sslrootcert=demo/ca.pem {more}' -Atc \"{sql}\""
         )
     };
     let use_all = |round: u8, pushed: &str| {
