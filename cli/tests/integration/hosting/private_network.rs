@@ -72,7 +72,7 @@ fn only_a_listed_app_of_the_same_tenant_with_a_lease_connects() {
     assert!(apps.run("web", "spread db.internal").contains("ConnectionResetError"));
     mesh.await_output("bocage logs web", "db.internal:7000 failed: db does not allow it: add web to its allow_from");
 
-    mesh.sh("bocage configure db --allow-from other,web; bocage scale web --max 0");
+    mesh.sh("bocage configure db --allow-from other,web; bocage scale web --min 0 --max 0");
     mesh.await_output("bocage logs web", "db.internal:7000 failed: the calling instance has no lease");
 }
 

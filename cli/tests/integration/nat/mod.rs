@@ -183,3 +183,29 @@ fn every_bootstrap_and_relay_dies_and_members_find_each_other_again_by_their_cac
         eprintln!("figure: {} is back by its cache and serves: {:?}", hosters[at].name, began.elapsed());
     }
 }
+
+#[test]
+fn apps_behind_two_nats_reach_each_other_through_the_relay() {
+    let mut internet = Internet::new();
+    let mut hosters = found(vec![
+        Plan { relay: true, ..plan("relay", "FR", internet.public("relay")) },
+        plan("alder", "DE", internet.at_home("alder", Nat::Shifting)),
+        plan("birch", "NL", internet.at_home("birch", Nat::Shifting)),
+    ]);
+    hosters.iter_mut().for_each(Hoster::starts);
+    let (tenant, wasm) = (&hosters[0], crate::common::root().join("examples/fixtures/exerciser/exerciser.wasm"));
+    tenant.has("site/index.html", "a private page");
+    let workloads = [
+        ("site", "DE", "site.path = 'site'".into()),
+        ("caller", "NL", format!("component.path = '{}'", wasm.display())),
+    ];
+    let [_, caller] = workloads.map(|(app, home, workload)| {
+        let place = format!("place = {{ home = ['{home}'], voters = 1 }}");
+        tenant.has("app.toml", format!("app = '{app}'\nallow_from = ['caller']\n{workload}\n{place}"));
+        until(&hosters, "it has a plan", PATIENT, || tenant.attempt("plan app.toml --node n").code == 0);
+        tenant.ask("deploy app.toml --node n")["host"].as_str().unwrap().to_owned()
+    });
+    let fetch = format!("curl -s -H 'Host: {caller}' '127.0.0.1:8080/fetch?http://site.internal/'");
+    until(&hosters, "the page arrives", PATIENT, || hosters[2].tries(&fetch).out.contains("a private page"));
+    assert!(all_reach(&hosters, &["relay"]));
+}
