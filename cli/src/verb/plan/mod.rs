@@ -72,7 +72,7 @@ impl Plan {
             Some(app) => app.full.contract.clauses.margin_basis_points,
             None => of_login(&tenant, &control).await?.map_or(0, |it| it.clauses().margin_basis_points),
         };
-        let parts = tiers::plan(&control, outline.split.as_ref(), margin_basis_points).await?;
+        let parts = tiers::plan(&control, tenant.id(), outline.split.as_ref(), margin_basis_points).await?;
         let total = tiers::total(quote, &parts, margin_basis_points);
         let [month_min_micros, month_max_micros] = [0, 1].map(|bound| total.map(|it| it[bound].micros));
         at.say.result(

@@ -3,9 +3,10 @@
 use std::fmt::Write as _;
 
 use bocage_node::control::api::Plan;
-use bocage_protocol::cell::billing::Amount;
+use bocage_protocol::{cell::billing::Amount, id::TenantId, network::Network};
 use serde::Serialize;
 
+use super::distances::{self, Distances};
 use crate::{control::Control, failure::Failure, project::split::Split, say};
 
 #[derive(Serialize)]
@@ -16,21 +17,43 @@ pub(super) struct Tier {
     scale_max: u32,
     #[serde(flatten)]
     plan: Plan,
+    #[serde(flatten)]
+    distances: Distances,
     #[serde(skip)]
     quote: Option<[Amount; 2]>,
     #[serde(skip)]
     cost: String,
 }
 
-pub(super) async fn plan(control: &Control, split: Option<&Split>, margin: u32) -> Result<Vec<Tier>, Failure> {
+pub(super) async fn plan(
+    control: &Control,
+    tenant: TenantId,
+    split: Option<&Split>,
+    margin: u32,
+) -> Result<Vec<Tier>, Failure> {
     let (Some(split), mut tiers) = (split, Vec::new()) else { return Ok(Vec::new()) };
     for part in split.tiers() {
-        let (app, policy) = (part.app.clone(), split.piece(part).manifest.policy);
-        let plan = control.plan(&policy).await.map_err(|it| Failure { what: format!("{app}: {}", it.what), ..it })?;
+        let (app, mut manifest) = (part.app.clone(), split.piece(part).manifest);
+        // As a member of a group, it gets no warning that its main app does not exist yet.
+        let mut network = Network::of(&manifest.env);
+        network.group = Some(serde_json::json!({}));
+        network.store(&mut manifest.env);
+        let named = |it: Failure| Failure { what: format!("{app}: {}", it.what), ..it };
+        let (plan, distances) = distances::plan(control, tenant, &manifest).await.map_err(named)?;
+        let policy = manifest.policy;
         let ceiling = crate::ceiling::quote(control, &policy).await?.map(|it| it.per_hour);
         let quote = super::quote(control, &policy, &plan, ceiling).await;
         let (cost, services) = (super::cost(&policy, &plan, quote, margin), part.services.clone());
-        tiers.push(Tier { app, services, scale_min: part.scale.min, scale_max: part.scale.max, plan, quote, cost });
+        tiers.push(Tier {
+            app,
+            services,
+            scale_min: part.scale.min,
+            scale_max: part.scale.max,
+            plan,
+            distances,
+            quote,
+            cost,
+        });
     }
     Ok(tiers)
 }
@@ -46,9 +69,10 @@ pub(super) fn total(main: Option<[Amount; 2]>, tiers: &[Tier], margin: u32) -> O
 
 pub(super) fn text(tiers: &[Tier], total: Option<[Amount; 2]>) -> String {
     let mut text = String::new();
-    for Tier { app, services, plan, cost, .. } in tiers {
+    for Tier { app, services, plan, distances, cost, .. } in tiers {
         let _ =
             writeln!(text, "\n{} runs {}\n{}costs {cost}", say::bold(app), services.join(", "), super::places(plan));
+        text.push_str(&distances.text());
     }
     if let Some([least, most]) = total.filter(|_| !tiers.is_empty()) {
         let _ = writeln!(text, "\nall {} apps together cost {least} to {most} per month", tiers.len() + 1);
