@@ -46,16 +46,21 @@ impl View<'_> {
         let is_new = self.app.rollout().is_some_and(|it| it.is_first) && !voters().any(|(_, it)| it.state.is_broken());
         let is_named = |operator| self.app.integrity().avoids(operator);
         let leaderless = voters().filter(|(_, it)| !it.has_leader).count() > self.app.voters().count() / 2;
+        // A voter that needs an image follows its leader, but acknowledges nothing.
+        let copying = voters().filter(|(_, it)| it.votes && it.state == DataState::Copying).count();
+        let is_stalled = copying > 0 && voters().count() - copying <= self.app.voters().count() / 2;
         if !self.app.policy.has_volumes()
             || is_new
             || voters().count() < self.reachable_voters()
             || self.reports().any(|(by, it)| {
-                (it.has_leader && !(leaderless && is_named(by.operator))) || self.data.base == Some(by.node)
+                let is_led = it.has_leader && !(leaderless && is_named(by.operator));
+                (is_led && !is_stalled) || self.data.base == Some(by.node)
             })
         {
             return None;
         }
-        let faults = voters().filter(|(_, it)| it.state != DataState::Behind).map(|(by, it)| fault(by, it));
+        let faults = voters().filter(|(_, it)| !matches!(it.state, DataState::Current | DataState::Behind));
+        let faults = faults.map(|(by, it)| fault(by, it));
         let lost = self.app.members.iter().filter(|it| it.votes && !self.reaches(it.node));
         let faults: Vec<_> = faults.chain(lost.map(|it| format!("{} is not responding", place(&it.into())))).collect();
         let why = if faults.is_empty() { "their replicas have no leader".into() } else { faults.join("; ") };
@@ -137,6 +142,8 @@ mod tests {
             ([Current, Full, Current], None, ("degraded", "is full; 2 of 3 copies")),
             ([Failed, Current, Current], None, ("down", "has failed")),
             ([Behind, Copying, Copying], None, ("down", "bocage recover")),
+            ([Current, Copying, Current], None, ("degraded", "2 of 3 copies")),
+            ([Current, Copying, Copying], None, ("down", "have no quorum")),
         ] {
             let mut app = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
             (app.rules, app.leases[0].state) = (RULES_OF_DATA, InstanceState::Running);
@@ -144,7 +151,7 @@ mod tests {
             let mut data = Data::default();
             for (member, state) in app.members.iter().zip(states) {
                 let report = &mut data.members.entry(member.replica).or_default().report;
-                (report.state, report.has_leader) = (state, state == Current);
+                (report.state, report.has_leader, report.votes) = (state, state == Current, true);
                 report.used_percent.extend(used.map(|percent| ("data".into(), percent)));
             }
             data.replacing(&app).apply(&mut app, NodeId::default(), 1);
