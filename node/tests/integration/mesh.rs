@@ -242,14 +242,17 @@ async fn a_peer_gets_no_component_by_naming_its_hash() {
 
     let ask = |node: usize, command| daemons[node].node.ask(Ask::within(Duration::from_secs(30)), command);
     let joins = async {
-        while ask(2, Command::AuthoriseFetch { content, peer: daemons[4].id }).await.is_err() {
+        let mut node = 0;
+        while ask(node, Command::AuthoriseFetch { content, peer: daemons[4].id }).await.is_err() {
             tokio::time::sleep(Duration::from_millis(100)).await;
+            node = (node + 1) % 4;
         }
+        node
     };
-    tokio::time::timeout(Duration::from_mins(2), joins).await.expect("it hosts an app that names the hash");
-    let bring = || ask(4, Command::Bring { content, size_bytes_max: 64 << 20, from: vec![daemons[2].id] });
+    let voter = tokio::time::timeout(Duration::from_mins(1), joins).await.expect("it hosts an app that names the hash");
+    let bring = || ask(4, Command::Bring { content, size_bytes_max: 64 << 20, from: vec![daemons[voter].id] });
     assert_eq!(bring().await.unwrap_err().code, Code::NotFound);
-    std::fs::write(owners("cornel"), other.genesis().unwrap().tenant().0).unwrap();
+    std::fs::write(owners(PLACES[voter].0), other.genesis().unwrap().tenant().0).unwrap();
     assert_eq!(bring().await, Ok(Reply::Done), "only the ownership was missing");
     futures::future::try_join_all(daemons.into_iter().map(|daemon| daemon.run_until(async {}))).await.unwrap();
 }

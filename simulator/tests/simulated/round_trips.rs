@@ -29,7 +29,7 @@ use crate::common::parsed;
 /// `db` starts before anything is measured, so `BE-1` gets a replica, which its crash then moves.
 const MESH: &str = r#"name = "round-trips"
 duration_s = 900
-settle_s = 30
+settle_s = 45
 workload.clients = 0
 population = [
     { jurisdiction = "FR", operators = 3, city = "Paris", price = 10 },
@@ -167,7 +167,6 @@ fn run<const PINGS: bool>(seed: u64) -> (Observed, Vec<String>) {
     let scenario = parsed(MESH);
     let (report, _) = run_with::<Pinging<PINGS>>(&scenario, seed, &Options { cores: Cores::One, ..Options::default() });
     assert_eq!(report.violations, [], "seed {seed}");
-    println!("{:?}", report.traffic);
     (OBSERVED.take(), report.operators.into_iter().filter(|it| it.votes > 0).map(|it| it.operator).collect())
 }
 
@@ -178,7 +177,6 @@ fn has_far(operators: &[String]) -> bool {
 #[test]
 fn measurements_keep_work_from_far_liars_and_cost_an_idle_mesh_no_frames() {
     let ((guessed, guessed_voters), (measured, voters)) = (run::<false>(1), run::<true>(1));
-    println!("idle frames: {} without measuring, {} with it", guessed.idle_frames, measured.idle_frames);
     assert!(has_far(&guessed_voters) && !has_far(&voters) && voters.len() == 3, "{guessed_voters:?}, {voters:?}");
     for (observed, is_measured) in [(&guessed, false), (&measured, true)] {
         assert!(observed.previews.len() >= 2 * 12);
@@ -187,5 +185,6 @@ fn measurements_keep_work_from_far_liars_and_cost_an_idle_mesh_no_frames() {
             assert_eq!((round_trip.is_measured, has_far(operators)), (is_measured, !is_measured), "{operators:?}");
         }
     }
-    assert!(measured.idle_frames <= guessed.idle_frames * 105 / 100);
+    let [without, with] = [guessed.idle_frames, measured.idle_frames];
+    assert!(with <= without * 105 / 100, "{with} frames against {without}");
 }

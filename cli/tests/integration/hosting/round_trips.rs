@@ -33,6 +33,9 @@ impl Mesh {
             hoster.edit(|settings| {
                 settings["runner"] = table();
                 settings["runner"]["socket"] = value("runner.sock");
+                settings["offer"]["cpu_millis"] = value(4_000);
+                settings["offer"]["memory_mib"] = value(4_096);
+                settings["offer"]["disk_gib"] = value(10);
                 for price in ["cpu_core_month", "memory_gib_month", "disk_gib_month"] {
                     settings["offer"][price] = value(if name == "far" { 100 } else { 150 });
                 }
@@ -84,10 +87,11 @@ fn replicas_and_near_instances_avoid_a_cheap_node_that_is_far_away() {
     tenant.sh("bocage deploy db.toml");
     let db = tenant.json("status db");
     assert_eq!(operators(&db["cells"][0]["replicas"]), NAMES[..3]);
-    assert!(tenant.sh("bocage plan web.toml").contains("runs on the same node as db"));
-    tenant.sh("bocage deploy web.toml");
-    assert_eq!(operators(&tenant.json("status web")["instances"]), operators(&db["instances"]));
-    tenant.sh("bocage scale web --min 3 --max 3");
-    within(PATIENCE, "three instances run", || operators(&tenant.json("status web")["instances"]).len() == 3);
-    assert_eq!(operators(&tenant.json("status web")["instances"]), NAMES[..3]);
+    // The dominance cap decides whether it shares the database's node.
+    let beside = tenant.json("plan web.toml");
+    assert!(beside["near"]["round_trip"]["measured"] == true && beside["placed"][3]["operator"] != "far", "{beside}");
+    tenant.sh("bocage deploy web.toml; bocage scale web --min 2 --max 2");
+    within(PATIENCE, "two instances run", || operators(&tenant.json("status web")["instances"]).len() == 2);
+    let web = &tenant.json("status web")["instances"];
+    assert!(!operators(web).contains(&"far"), "{web}");
 }

@@ -132,22 +132,23 @@ mod slow {
         let writer = mesh.host_of("notes");
         while_stopped(mesh, *behind, || {
             // More than the log keeps for an absent member.
-            let churn = "for i in $(seq 40); do dd if=/dev/urandom of=/www/big bs=1M count=4 conv=fsync,notrunc; done";
-            mesh.sh(&format!("bocage exec notes -- sh -ec '{churn}'"));
+            let churn = "for i in $(seq 8); do dd if=/dev/urandom of=/www/big bs=1M count=4 conv=fsync,notrunc; done";
+            let is_gone = format!("ls {}/*/replica-*/log-000000000[0-2] || echo compacted", groups(mesh, writer));
+            mesh.await_output(&format!("bocage exec notes -- sh -ec '{churn}'; {is_gone}"), "compacted");
             note(mesh, "two");
-            let first = format!("ls {}/*/replica-*/*", groups(mesh, writer));
-            eprintln!("{}", mesh.sh(&first));
             mesh.burn(3 - behind - writer);
         });
         let through = format!("bocage --node {}", mesh.field(*behind, "control"));
-        for _ in 0..8 {
-            eprintln!("{}", mesh.tries(&format!("sleep 12; {through} status notes 2>&1 | grep -v '^$' | head -8; {through} recover notes --look 2>&1")).out);
-        }
-        mesh.await_output(&format!("{through} status notes"), "The volumes have no quorum");
+        let (status, look) = (format!("{through} status notes"), format!("{through} recover notes --look"));
+        mesh.await_output(&look, "data: copying");
+        mesh.await_output(&format!("{status} | grep rebuilt"), "The volumes have no quorum");
+        assert!(!mesh.tries(&status).out.contains("is behind"), "the writer's copy is the newest");
+        mesh.await_output(&look, "its volumes have none");
         mesh.sh(&format!("{through} recover notes --yes --accept-fork"));
         mesh.await_page(writer, host, "/note", "two");
         note(mesh, "three");
         mesh.await_output(&note_at(mesh, *behind), "three");
+        mesh.await_output(&status, "Serving");
     }
 
     #[test]

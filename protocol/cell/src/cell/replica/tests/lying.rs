@@ -383,6 +383,8 @@ fn a_leap_does_not_wait_for_a_node_that_has_lost_its_replica() {
         world.sites[leader].wall_ahead = Duration::ZERO;
         world.restart_at(SECOND, behind);
         let committed = world.applied(leader);
+        world.run(8 * SECOND);
+        assert!(world.applied(behind) < committed, "it first waits for the third voter");
         assert!(world.run_until(60 * SECOND, |world| world.applied(behind) > committed + 5).is_some(), "seed {seed}");
     }
 }

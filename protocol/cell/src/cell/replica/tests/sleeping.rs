@@ -27,7 +27,7 @@ fn asleep_by(seed: u64, knobs: Knobs) -> World {
     world
 }
 
-fn renew(world: &mut World, serial: u64) {
+pub(super) fn renew(world: &mut World, serial: u64) {
     let Some(leader) = world.leader() else { return };
     let holders: Vec<NodeId> = world.state(leader).leases().map(|lease| lease.node).collect();
     for node in holders {

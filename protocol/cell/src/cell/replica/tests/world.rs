@@ -184,6 +184,7 @@ pub(super) struct World {
     /// Who was told that whose node is gone.
     missed: BTreeSet<(usize, usize)>,
     pub(super) sent: u64,
+    pub(super) sent_for_audit: u64,
     clients: Vec<Client>,
     requests: u64,
     /// What was applied on each line at each index, by whoever first.
@@ -247,6 +248,7 @@ impl World {
             cuts: BTreeSet::new(),
             missed: BTreeSet::new(),
             sent: 0,
+            sent_for_audit: 0,
             clients: Vec::new(),
             requests: 0,
             agreed: BTreeMap::new(),
@@ -471,6 +473,8 @@ impl World {
                 if message.is_of_audit() && self.sites[site].withholds_audit => {}
             Output::Send { to, message } => {
                 self.sent += 1;
+                self.sent_for_audit +=
+                    u64::from(matches!(&message, Message::Raft { message, .. } if message.is_of_audit()));
                 let far = self.site_of(to).is_some_and(|to| site.max(to) >= self.founding.voters.len());
                 let far = Duration::from_micros(if far { self.knobs.away_us } else { 0 });
                 let delay = self.us(self.knobs.delay_us) + far;
