@@ -1,7 +1,6 @@
 //! Rolls a group back. A release of the main app stands for the releases that were deployed with it.
 
 use bocage_node::control::api::{Applied, Release};
-use bocage_protocol::cell::{TenantAction, rollout::Intent};
 
 use super::{Group, Member, Retained, removal, undo::Snapshot};
 use crate::{
@@ -9,7 +8,7 @@ use crate::{
     difference::{self, Difference},
     failure::{Exit, Failure},
     restore::Placement,
-    verb::deploy::until_running,
+    verb::{deploy::until_running, rollback},
 };
 
 enum Step<'a> {
@@ -101,10 +100,9 @@ impl Group {
 
 impl Member {
     async fn roll_back(&self, to: u64) -> Result<Applied, Failure> {
-        let Owned { control, tenant, cell } = &self.app;
+        let Owned { control, cell, .. } = &self.app;
         control.say.step(format!("returning {} to release {to}", self.name));
-        let command = tenant.change(Some(*cell), TenantAction::Rollback { to }, Intent::default());
-        let applied = control.submit(*cell, &command).await?;
+        let applied = rollback::submit(&self.app, to).await?;
         until_running(control, *cell, applied.number).await.map(|_| applied)
     }
 }

@@ -88,11 +88,7 @@ impl Rollback {
         }
         let applied = match &group {
             Some(group) => Box::pin(group.roll_back(to)).await?,
-            None => {
-                control
-                    .submit(cell, &tenant.change(Some(cell), TenantAction::Rollback { to }, Intent::default()))
-                    .await?
-            }
+            None => submit(&app, to).await?,
         };
         super::status::tell_of_a_move(&control, cell).await;
         if !self.no_wait {
@@ -120,6 +116,21 @@ impl Rollback {
         control.say.done(&applied, format!("{app} stays on release {to}, as release {number}."));
         Ok(())
     }
+}
+
+/// A restored app's first release has no instances, because it waited for its data. A rollback to it keeps the scale.
+pub(crate) async fn submit(app: &Owned, to: u64) -> Result<Applied, Failure> {
+    let Owned { control, tenant, cell } = app;
+    let AppStatus { scale_min: min, scale_max: max, app: name, .. } = control.app_status(*cell).await?;
+    let applied =
+        control.submit(*cell, &tenant.change(Some(*cell), TenantAction::Rollback { to }, Intent::default())).await?;
+    if max > 0 && control.app_status(*cell).await?.scale_max == 0 {
+        app.submit(TenantAction::Scale { min, max }).await.map_err(|it| {
+            Failure::new(Exit::Partial, &it.code, format!("release {to} has stopped {name}: {}", it.what))
+                .next(format!("start it: bocage scale {name} --min {min} --max {max}"))
+        })?;
+    }
+    Ok(applied)
 }
 
 /// The release before the one that runs, which may have been gone back to. Releases may differ in their settings alone.

@@ -69,7 +69,9 @@ impl Scale {
             if member.name == chosen.name {
                 applied = Some(self.scale(app, self.bounds).await?);
             } else if self.service.is_none() && app.control.app_status(app.cell).await?.scale_max == 0 {
-                self.scale(app, Bounds { min: Some(scale.min), max: Some(scale.max) }).await?;
+                // A restored app's first release has no instances.
+                let (min, max) = if scale.max == 0 { (1, 1) } else { (scale.min, scale.max) };
+                self.scale(app, Bounds { min: Some(min), max: Some(max) }).await?;
             }
         }
         Ok(applied.expect("the chosen part is a member"))
