@@ -81,6 +81,9 @@ impl Review {
             losses.extend(
                 old.domains.iter().filter(|it| !new.domains.contains(it)).map(|it| format!("drops the domain {it}")),
             );
+            if old.policy.has_volumes() && new.policy.scale.max > 1 {
+                warn_of_one_instance(&app);
+            }
             for kept in old.policy.volumes.iter().filter(|_| tenant.token().is_some_and(|it| it.role.is_none())) {
                 if new.policy.volumes.iter().any(|it| it.name == kept.name && it.snapshots < kept.snapshots) {
                     say::warning(format!(
@@ -148,6 +151,10 @@ async fn group_of(
     }
     existing.include_tiers(&group).await;
     Ok(Some(group))
+}
+
+pub(crate) fn warn_of_one_instance(app: &str) {
+    say::warning(format!("{app} runs one instance, because it has had volumes. To scale it, deploy it with --name"));
 }
 
 /// The parts of a split project are checked once their scale is known.

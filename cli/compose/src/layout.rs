@@ -85,11 +85,7 @@ impl Project {
                     "Service {job} runs in each instance of {leader}. To run it once, use x-bocage.release_command."
                 )
             }));
-            if !self.previous.volumes.is_empty() {
-                warnings.push(format!(
-                    "Service {leader} runs once, because the app has volumes. Deploy it under another name to scale it."
-                ));
-            }
+
             main = Part { services: [first.services, main.services].concat(), ..first };
         }
         Ok(Layout { parts: [main].into_iter().chain(others).collect(), warnings })

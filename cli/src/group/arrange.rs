@@ -4,8 +4,10 @@ use bocage_compose::Obstacle;
 use bocage_node::control::domains::Domains;
 use bocage_protocol::{capacity::Capabilities, network::Network, placement::Policy};
 use bocage_workload::app_name;
+use futures::{StreamExt as _, stream};
+use tokio::time::timeout;
 
-use super::{Group, Member, find};
+use super::{GLANCE_MAX, Group, Member, Record, find};
 use crate::{
     authority::Owned,
     control::Control,
@@ -14,7 +16,7 @@ use crate::{
     project::split::Split,
     say,
     tenant::Tenant,
-    verb::domains::report,
+    verb::{domains::report, metrics::PARALLEL_MAX},
 };
 
 /// What a tier's name keeps of a long one, to leave room for a hash in a DNS label.
@@ -62,6 +64,11 @@ pub(crate) async fn arrange(
         fit(control, split, index, old.map(|it| &it.policy)).await;
     }
     tell(control, split);
+    let new: Vec<_> =
+        split.tiers().iter().map(|it| &it.app).filter(|name| members.iter().all(|it| it.name != **name)).collect();
+    if !new.is_empty() {
+        warn_of_targets(control, tenant, split, &new).await;
+    }
     for tier in group.iter().flat_map(|it| &it.tiers).filter(|it| members.iter().all(|kept| kept.name != it.name)) {
         control.say.step(format!("{} is no longer needed, and is deleted after the deploy", tier.name));
     }
@@ -132,6 +139,10 @@ async fn domain(
 /// Each instance needs a node, whereas Docker runs any number of replicas on one machine.
 async fn fit(control: &Control, split: &mut Split, index: usize, old: Option<&Policy>) {
     let (policy, part) = (split.piece(&split.parts[index]).manifest.policy, &mut split.parts[index]);
+    if part.scale.max > 1 && old.is_some_and(Policy::has_volumes) {
+        (part.scale.min, part.scale.max) = (part.scale.min.min(1), 1);
+        return crate::review::warn_of_one_instance(&part.app);
+    }
     let (wanted, had) = (part.scale.min, old.map_or(1, |it| it.scale.min.max(1)));
     if !part.may_shrink || wanted <= had {
         return;
@@ -148,6 +159,22 @@ async fn fit(control: &Control, split: &mut Split, index: usize, old: Option<&Po
             "service {} starts with {} of its {wanted} replicas, because each needs a node with room, within max_price",
             part.services[0], part.scale.min
         ));
+    }
+}
+
+/// Another app's `allow_from` names apps, so a service that moves to a tier is no longer on it.
+async fn warn_of_targets(control: &Control, tenant: &Tenant, split: &Split, new: &[&String]) {
+    let (main, apps) = (&split.main().app, control.apps(tenant.id(), None).await.unwrap_or_default());
+    let others = apps.iter().filter(|app| split.parts.iter().all(|it| it.app != app.app));
+    let read =
+        others.map(async |it| timeout(GLANCE_MAX, control.current_release(it.cell.parse().ok()?)).await.ok()?.ok());
+    let releases: Vec<_> = stream::iter(read).buffered(PARALLEL_MAX).collect().await;
+    for target in releases.into_iter().flatten().filter(|it| Record::of(it).part_of() != Some(main)) {
+        let callers = Network::of(&target.env).allow_from;
+        let lists = |name: &String| callers.iter().any(|it| it.app == *name);
+        for tier in new.iter().filter(|it| lists(main) && !lists(it)) {
+            say::warning(format!("{} allows {main}, but not its new part: add {tier} to its allow_from", target.app));
+        }
     }
 }
 

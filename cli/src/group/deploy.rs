@@ -150,7 +150,7 @@ impl Deployment<'_> {
     async fn release(&self, control: &Control, tenant: &Tenant, package: &Package) -> Result<Deployed, Failure> {
         let (app, policy) = (&package.manifest.app, &package.manifest.policy);
         let services = package.contents.containers.iter().flat_map(|it| &it.services).map(|it| &*it.name);
-        control.say.step(say::bold(&format!("deploying {app}: {}", Vec::from_iter(services).join(", "))));
+        control.say.step(say::bold(&format!("deploying {app}: {}", services.collect::<Vec<_>>().join(", "))));
         let work = async {
             let mut intent = Intent::default();
             intent.file_secrets.clone_from(&self.file_secrets);

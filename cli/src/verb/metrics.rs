@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Nodes that are asked at once.
-pub(super) const PARALLEL_MAX: usize = 16;
+pub(crate) const PARALLEL_MAX: usize = 16;
 
 #[derive(Debug, Args)]
 pub(crate) struct Metrics {

@@ -18,7 +18,7 @@ const STARTUP_BYTES_MAX: u32 = 10_000;
 const NEEDS_TLS: &[u8] = b"SFATAL\0VFATAL\0C28000\0Mthis port needs TLS\0HConnect with sslmode=verify-full.\0\0";
 const PROXY_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 
-/// Answers a `PostgreSQL` client until it starts TLS, and returns the stream from there. The caller sets the time limit.
+/// Answers a `PostgreSQL` client until it starts TLS, and returns the stream from there. It has no time limit.
 pub async fn negotiate_postgres(mut stream: impl PeerStream) -> io::Result<impl PeerStream> {
     let mut head = [0; 8];
     stream.read_exact(&mut head).await?;

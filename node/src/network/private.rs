@@ -65,7 +65,9 @@ impl Client {
                 let meter = (!opened.target.local).then(|| connections.host.meters.of(cell));
                 connections.carry(socket, opened, meter.as_deref(), IDLE_MAX).await;
             }
-            Err(declined) => self.log(format!("bocage: connection to {name}:{port} failed: {declined}")),
+            Err(declined) => self.log(
+                format!("bocage: connection to {name}:{port} failed: {declined}").replace(&host, &name.to_string()),
+            ),
         }
     }
 

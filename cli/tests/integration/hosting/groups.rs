@@ -62,7 +62,10 @@ fn an_app_keeps_its_data_and_url_when_it_gets_replicas_and_when_it_loses_them() 
     mesh.sh("bocage exec shop -s store -- sh -c 'echo kept > /data/kept'");
     let before = mesh.sh(identity);
 
-    assert_eq!(mesh.ask("plan")["parts"][0]["scale_min"], 2);
+    mesh.sh("bocage configure shop-web --allow-from shop");
+    let plan = mesh.ask("plan");
+    assert_eq!(plan["parts"][0]["scale_min"], 2);
+    assert!(plan["warnings"].to_string().contains("allows shop, but not its new part"), "{plan}");
     assert_eq!(mesh.live("bocage deploy"), host);
     assert_eq!(mesh.sh(identity), before);
     assert_eq!(mesh.sh("bocage exec shop -- sh -c 'wget -qO- $BOCAGE_URL'"), "1 1\n");
@@ -163,6 +166,8 @@ fn commands_treat_a_group_as_one_app() {
     within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
     mesh.ask("undelete shop");
     mesh.await_page(0, &host, "/", "2 1");
+    mesh.sh("WEB=3 bocage deploy; bocage rollback shop");
+    mesh.await_page(0, &host, "/", "2 1");
 }
 
 #[test]
@@ -212,7 +217,7 @@ x-bocage:
     under_load(9, order, || {
         within(PATIENCE, "three operators run it", || operators() == 3);
         within(PATIENCE, "each has committed", || {
-            BTreeSet::from_iter(acknowledged.lock().unwrap().values()).len() == 3
+            acknowledged.lock().unwrap().values().collect::<BTreeSet<_>>().len() == 3
         });
         may_fail.store(true, Relaxed);
         mesh.burn(database);

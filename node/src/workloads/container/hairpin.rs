@@ -59,7 +59,8 @@ impl Containers {
             while pod.strong_count() > 0 {
                 match client.accept_hairpin(&name).await {
                     Ok(Some(stream)) => {
-                        self.serve_hairpin(Hairpin::new(cell, &hostnames.borrow()).with_owner(sibling.clone()), stream)
+                        let hairpin = Hairpin::new(cell, &hostnames.borrow()).with_owner(sibling.clone());
+                        self.serve_hairpin(hairpin, stream);
                     }
                     Ok(None) => return,
                     Err(_) => sleep(RETRY).await,
