@@ -28,13 +28,16 @@ fn a_running_container_gets_new_settings_and_keeps_its_data() {
     ] {
         mesh.tries(&format!("bocage configure shop {flags}")).failed(code, &[cause]);
     }
-    assert_eq!(mesh.ask("configure shop"), json!({ "home": [], "away": [], "max_price": null, "env": {} }));
+    assert_eq!(
+        mesh.ask("configure shop"),
+        json!({ "home": [], "away": [], "max_price": null, "allow_from": [], "env": {} })
+    );
 
     let variable = "bocage exec shop -- sh -c 'printf %s \"$A\"'";
     mesh.sh("bocage configure shop --home 'fr, de' --move --max-price '90000 EUR' --env $'A=b=\"c\\n'");
     assert_eq!(
         mesh.ask("configure shop"),
-        json!({ "home": ["FR", "DE"], "away": [], "max_price": "90000.00 EUR", "env": { "A": "b=\"c\n" } })
+        json!({ "home": ["FR", "DE"], "away": [], "max_price": "90000.00 EUR", "allow_from": [], "env": { "A": "b=\"c\n" } })
     );
     assert_eq!(mesh.sh(&format!("{variable}; printf .")), "b=\"c\n.");
     mesh.tries("bocage configure shop --home any").failed(4, &["any country"]);
