@@ -63,7 +63,7 @@ pub(super) struct Wanted {
 /// The body is a CBOR-encoded `Policy`. `near` names an app of `tenant` that the instances should be close to.
 #[utoipa::path(post, path = "/v1/plan", request_body = Vec<u8>,
     params(("tenant" = Option<String>, Query), ("near" = Option<String>, Query)),
-    responses((status = 200, body = FullPlan)))]
+    responses((status = 200, body = api::Plan)))]
 pub(super) async fn plan(
     State(control): State<Shared>,
     known: Known,

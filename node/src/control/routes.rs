@@ -101,7 +101,8 @@ pub(super) type Said<T> = Result<Json<T>, No>;
         super::keys::lineage,
         super::keys::ruling,
         super::keys::certificate
-    )
+    ),
+    components(schemas(super::plan::FullPlan))
 )]
 struct Api;
 
@@ -131,9 +132,13 @@ fn openapi() -> utoipa::openapi::OpenApi {
     ]
     .into_iter()
     .fold(Api::openapi(), utoipa::openapi::OpenApi::merge_from);
-    for (full, released) in
-        [("FullStatus", "AppStatus"), ("FullSurvey", "Survey"), ("FullHealth", "Health"), ("FullVolumes", "Volumes")]
-    {
+    for (full, released) in [
+        ("FullStatus", "AppStatus"),
+        ("FullSurvey", "Survey"),
+        ("FullHealth", "Health"),
+        ("FullPlan", "Plan"),
+        ("FullVolumes", "Volumes"),
+    ] {
         extend_schema(&mut api, full, released);
     }
     api
