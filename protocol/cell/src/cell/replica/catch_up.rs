@@ -290,10 +290,7 @@ impl Replica {
         );
         self.raw.mut_store().install(meta);
         self.withdraw();
-        if !self.conflicts().is_empty() {
-            self.set_aside();
-        }
-        self.state = Some(*state);
+        self.replace_state(*state);
         let bytes = self.audit_new_copy(&stored, &bytes);
         self.contacts.clear();
         self.saved = Saved { index: meta.index, bytes_since: 0 };

@@ -162,6 +162,10 @@ pub(super) fn asks_for_vote(message: &RaftMessage) -> bool {
     matches!(kind_of(message.kind), Some(MessageType::MsgRequestVote | MessageType::MsgRequestPreVote))
 }
 
+pub(super) fn answers_for_vote(message: &RaftMessage) -> bool {
+    matches!(kind_of(message.kind), Some(MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse))
+}
+
 fn kind_of(kind: u8) -> Option<MessageType> {
     let kind = match kind {
         3 => MessageType::MsgAppend,

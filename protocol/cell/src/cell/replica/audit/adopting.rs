@@ -33,6 +33,11 @@ pub(super) struct Adoption {
 }
 
 impl Adoption {
+    /// What stays when another snapshot replaces the state. An adopter is often far enough behind to need one.
+    pub(super) fn outlasting(&mut self) -> Self {
+        Self { untold: self.untold.take(), ..Self::default() }
+    }
+
     pub(super) const fn is_busy(&self) -> bool {
         self.untold.is_some()
     }
@@ -134,27 +139,40 @@ impl Replica {
 
     /// Keeps its id, term and vote, so the cell needs no change of membership.
     fn adopt(&mut self, from: ReplicaId, SnapshotOffer { meta, .. }: SnapshotOffer, state: State, bytes: &Blob) {
-        let incident = Incident::SetAside { epoch: self.line(), index: self.audited_index() };
         // The proof of the fork may have been committed on this side only.
         let proofs: Vec<_> = self.forkers().map(|(_, proof)| proof.clone()).collect();
         let raft = &self.raw.raft;
         let vote = if raft.term < meta.term { 0 } else { raft.vote };
         let hard_state = HardState { term: raft.term.max(meta.term), vote, commit: meta.index, ..HardState::default() };
         self.audit.lost = if self.is_split_from(from) { 0 } else { raft.raft_log.last_index() };
-        self.set_aside();
+        self.give_up_side();
         self.restart_from(self.id, hard_state, &meta, state);
         let state = self.audit_new_copy(&meta, bytes);
         self.replace_on_disk(StoreOp::Snapshot { cell: self.cell, meta, state });
-        self.audit.adoption.untold = Some(incident);
+
         for proof in proofs {
             self.take_proof(proof);
         }
     }
 
-    pub(in crate::cell::replica) fn set_aside(&mut self) {
+    pub(super) fn give_up_side(&mut self) {
+        self.set_aside();
+        self.tell_of_aside(self.audited_index());
+    }
+
+    pub(super) fn tell_of_aside(&mut self, index: u64) {
+        let incident = Incident::SetAside { epoch: self.line(), index };
+        // The node keeps the first state that is set aside.
+        self.audit.adoption.untold.get_or_insert(incident);
+    }
+
+    pub(super) fn set_aside(&mut self) {
+        self.audit.aside = self.state.as_ref().and_then(|state| self.aside(state));
+    }
+
+    pub(super) fn aside(&self, state: &State) -> Option<Blob> {
         let header = Header { set_aside: Some(self.now.wall), ..Header::default() };
-        let state = self.state.as_ref().filter(|it| !it.is_erased() && !DataBug::DiscardedSide.is_planted());
-        self.audit.aside = state.map(|state| header.before(&state.encode()));
+        (!state.is_erased() && !DataBug::DiscardedSide.is_planted()).then(|| header.before(&state.encode()))
     }
 
     /// A snapshot of the state that the last step gave up, for [`crate::cell::Kept`]. Persist it before that step's writes.

@@ -53,7 +53,7 @@ impl Replica {
         Attested::new(self.identity.seal(attestation), None)
     }
 
-    fn send_attestation(&mut self, to: &[(ReplicaId, NodeId)], index: u64, asks: bool) {
+    pub(super) fn send_attestation(&mut self, to: &[(ReplicaId, NodeId)], index: u64, asks: bool) {
         let Some(own) = self.attestation(index).filter(|_| !to.is_empty()) else { return };
         let note = Note::Attest { attested: self.sign(&own), asks };
         for peer in to {
@@ -94,8 +94,15 @@ impl Replica {
 
     pub(super) fn hear_attestation(&mut self, from: (ReplicaId, NodeId), signed: Attested, asks: bool) {
         let Some((_, heard)) = self.open_attested(signed).filter(|(node, _)| *node == from.1) else { return };
+        self.keep_replaced_if_forked(&heard.says);
+        let newest = self.audit.peers.get(&from.0).and_then(|it| it.newest.as_ref());
+        let is_new_copy = newest.is_some_and(|it| it.says.replica != heard.says.replica);
+        if is_new_copy {
+            // The last chance to show that its former copy was rolled back.
+            self.remind(from.1);
+        }
         let peer = self.audit.peers.entry(from.0).or_default();
-        if peer.newest.as_ref().is_some_and(|it| it.says.replica != heard.says.replica) {
+        if is_new_copy {
             self.head_changed |= std::mem::take(peer).rival.is_some();
         }
         if peer.newest.as_ref().is_none_or(|it| it.says.index <= heard.says.index) {

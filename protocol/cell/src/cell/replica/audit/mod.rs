@@ -12,6 +12,7 @@ mod comparing;
 mod checkpoints;
 mod proving;
 mod adopting;
+mod replaced;
 mod rollback;
 mod leaving;
 mod stamps;
@@ -60,6 +61,7 @@ pub(super) struct Audit {
     /// Encoded proofs that the cell has not committed yet.
     proofs: Vec<(Named, Blob)>,
     adoption: Adoption,
+    replaced: Option<replaced::Replaced>,
     /// Where the log ended when `run` began.
     opened_at: u64,
     /// It has acknowledged entries up to here, and lost them.
@@ -80,7 +82,7 @@ impl Audit {
     pub(super) fn is_busy(&self) -> bool {
         !self.proofs.is_empty()
             || self.leaving.is_some()
-            || self.adoption.is_busy()
+            || (self.trail.is_some() && (self.adoption.is_busy() || self.replaced.is_some()))
             || self.peers.values().any(|peer| peer.rival.is_some())
     }
 }
@@ -110,6 +112,8 @@ impl Replica {
             lost: self.audit.lost,
             has_voted: meta.voters.contains(&self.id.0) || meta.voters_outgoing.contains(&self.id.0),
             aside: self.audit.aside.take(),
+            adoption: self.audit.adoption.outlasting(),
+            replaced: self.audit.replaced.take().filter(|it| state.anchor().map(trail::epoch) == Some(it.point.epoch)),
             ..Audit::default()
         };
         self.hold(meta, snapshot);
@@ -176,6 +180,7 @@ impl Replica {
         self.tick_checkpoint();
         self.submit_proofs();
         self.tick_adoption();
+        self.show_replaced();
         if let Some(anchor) = self.state.as_ref().filter(|it| it.awaits_anchor(self.id)).and_then(State::anchor) {
             self.annotate(ANCHOR_KEY, anchor.0[..].into());
         }
@@ -198,7 +203,10 @@ impl Replica {
             Note::Short(last) if is_known => self.hear_of_short_log(sender, last),
             Note::Attest { attested, asks } if is_voter => self.hear_attestation(sender, attested, asks),
             Note::Vouch { voucher, asks } if is_voter => self.hear_voucher(sender, voucher, asks),
-            Note::Backing(attested) if is_voter => self.hear_backing(attested),
+            Note::Backing(attested) if is_voter => {
+                self.compare_replaced(sender, &attested);
+                self.hear_backing(attested);
+            }
             Note::Proof(proof) if is_voter => self.take_proof(proof),
             Note::Reminder(attested) if is_voter => self.hear_reminder(&attested),
             Note::Want { applied } if is_voter => self.hear_want(sender, applied),
@@ -223,7 +231,8 @@ impl Replica {
         others.retain(|(_, node)| *node != from);
         let is_dispensable = others.len() + usize::from(self.votes()) >= 2
             && others.iter().all(|(_, node)| self.missing.is_linked(*node));
-        (is_dispensable && (wants_vote || letter::is_of_a_leader(message)))
+        // Its vote counts no more than its candidacy, because it could elect both others in one term.
+        (is_dispensable && (wants_vote || letter::answers_for_vote(message) || letter::is_of_a_leader(message)))
             || others.iter().any(|(id, _)| self.is_split_from(*id))
     }
 

@@ -38,10 +38,13 @@ impl Replica {
     pub(super) fn hear_reminder(&mut self, signed: &Attested) {
         let Some((node, heard)) = self.open_attested(signed.clone()) else { return };
         let (audit, mut own) = (&self.audit, heard.says);
-        let is_own = node == self.me
-            && own.replica == audit.copy
-            && audit.trail.as_ref().is_some_and(|it| super::trail::epoch(it.anchor) == own.epoch);
-        if is_own && own.run != audit.run && own.index > audit.opened_at && !DataBug::UnnoticedRollback.is_planted() {
+        let is_own =
+            node == self.me && audit.trail.as_ref().is_some_and(|it| super::trail::epoch(it.anchor) == own.epoch);
+        let former = audit.replaced.iter().map(|it| (it.point.replica, it.point.run, it.opened_at));
+        let mut copies = former.chain([(audit.copy, audit.run, audit.opened_at)]);
+        let is_lost =
+            copies.any(|(copy, run, opened_at)| own.replica == copy && own.run != run && own.index > opened_at);
+        if is_own && is_lost && !DataBug::UnnoticedRollback.is_planted() {
             self.audit.lost = audit.lost.max(own.index);
             own.admits = Some(Fault::RolledBack);
             self.take_proof(codec::encode(&Proof::Admission(self.sign(&own))));

@@ -305,6 +305,19 @@ fn two_honest_voters_survive_each_lie() {
 }
 
 #[test]
+fn a_snapshot_hides_no_lie_and_a_forker_elects_no_second_leader() {
+    for (seed, lie) in [
+        (15, Lie::UnsignedFork),
+        (21, Lie::UnsignedFork),
+        (448, Lie::UnsignedFork),
+        (82, Lie::OldDisk),
+        (70, Lie::Fork),
+    ] {
+        assert_eq!(run(seed, lie), Ok(()), "seed {seed}, {lie:?}");
+    }
+}
+
+#[test]
 #[cfg(any(debug_assertions, feature = "planted"))]
 fn each_missing_protection_is_caught() {
     for (bug, lie, violation) in [
