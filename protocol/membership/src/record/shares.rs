@@ -10,11 +10,12 @@ use super::{Known, authority::Refused};
 use crate::identity::Certified;
 
 /// Records of one signer held at once, expired ones that must not return included; more are refused. A node needs a
-/// presence, an offer, a few summaries and bindings, and a verdict for each node that it watches.
-pub const RECORDS_PER_SIGNER_MAX: usize = 1_024;
+/// presence, an offer, a few summaries, a verdict for each node that it watches, and two bindings for each hostname of
+/// the cells that it leads.
+pub const RECORDS_PER_SIGNER_MAX: usize = 2_560;
 
 /// Bytes of one signer's records held at once; more are refused.
-pub const BYTES_PER_SIGNER_MAX: usize = 1 << 20;
+pub const BYTES_PER_SIGNER_MAX: usize = 4 << 20;
 
 /// Records of all nodes of one operator; more are refused.
 pub const RECORDS_PER_OPERATOR_MAX: usize = 4_096;

@@ -252,9 +252,9 @@ fn one_signers_bytes_are_bounded_too() {
         let subject = Subject::of(&n.to_le_bytes());
         greedy.says(&RecordBody { content, ..body(Kind::BINDING, Scope::Mesh, subject, WALL.0) })
     };
-    let taken = (0..64).filter(|n| set.insert(&big(*n), WALL) == Inserted::Fresh).count();
+    let taken = (0..300).filter(|n| set.insert(&big(*n), WALL) == Inserted::Fresh).count();
     assert!(taken * CONTENT_BYTES_MAX <= BYTES_PER_SIGNER_MAX);
-    assert!(taken >= 14);
+    assert!(taken >= 200);
     let content = vec![0; CONTENT_BYTES_MAX + 1].into();
     let long = RecordBody { content, ..body(Kind::BINDING, Scope::Mesh, Subject::of(b"long"), WALL.0) };
     assert_eq!(set.insert(&greedy.says(&long), WALL), Inserted::Refused(Refused::TooLong));
