@@ -79,7 +79,7 @@ pub(super) fn process(plan: &Plan, container: usize, exec: Option<&Exec>) -> Res
         "user": { "uid": user.uid, "gid": user.gid },
         "capabilities": { "bounding": bounding, "effective": held, "permitted": held },
         "noNewPrivileges": true,
-        "rlimits": ulimits::of(plan.options_of(container)),
+        "rlimits": ulimits::of(plan.options_of(container), exec.is_some()),
         // If the machine runs out of memory, containers go before the node.
         "oomScoreAdj": 500,
         "terminal": tty.is_some(),

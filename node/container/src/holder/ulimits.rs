@@ -31,11 +31,15 @@ fn cap(name: &str) -> u64 {
 }
 
 /// The OCI `rlimits`.
-pub(super) fn of(options: &ServiceOptions) -> Value {
+///
+/// A command in a running container gets the hard `nofile` as its soft limit too. `runc exec` 1.1.5 sets limits while its
+/// child's Go runtime raises that one, so any lower value would apply only sometimes (opencontainers/runc#4195).
+pub(super) fn of(options: &ServiceOptions, is_exec: bool) -> Value {
     let mut limits = BTreeMap::from([("nofile", (OPEN_FILES_MAX, OPEN_FILES_MAX)), ("core", (0, 0))]);
     limits.extend(options.ulimits.iter().map(|(name, values)| (&name[..], *values)));
     let entry = |(name, (soft, hard)): (&str, (u64, u64))| {
         let (kind, cap) = (format!("RLIMIT_{}", name.to_ascii_uppercase()), cap(name));
+        let soft = if is_exec && name == "nofile" { hard } else { soft };
         json!({ "type": kind, "soft": soft.min(cap), "hard": hard.min(cap) })
     };
     limits.into_iter().map(entry).collect()

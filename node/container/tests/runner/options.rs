@@ -12,7 +12,8 @@ async fn variables_hosts_and_limits_apply() {
     });
     runner.start_with(web("p", SERVE), json!({ "omit_port": true, "services": { "web": own } })).await;
     let script = "echo [$PORT] $(ulimit -Sn; ulimit -Hn; ulimit -Hc; grep other /etc/hosts)";
-    assert_eq!(runner.sh("p", script).await, "[] 100 200 0 192.0.2.7 other.test");
+    assert_eq!(runner.sh("p", script).await, "[] 200 200 0 192.0.2.7 other.test");
+    assert_eq!(runner.sh("p", "echo $(grep files /proc/1/limits)").await, "Max open files 100 200 files");
     runner.expect_log("p", "ulimit core is capped").await;
 }
 
