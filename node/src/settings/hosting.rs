@@ -189,38 +189,22 @@ fn resolvers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SocketAdd
 impl Hosting {
     /// Reads the settings file in a node's directory.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        let Document {
-            offer,
-            edge,
-            wasm,
-            runner,
-            public,
-            acme,
-            dns,
-            control,
-            billing: business,
-            customers,
-            mail,
-            tcp,
-            ..
-        } = Document::read(path)?;
-        let (billing, clauses) = (business.seller.clone(), business.clauses);
-        let bandwidth = offer.map(|it| it.bandwidth).unwrap_or_default();
+        let document = Document::read(path)?;
         Ok(Self {
-            bandwidth,
-            edge,
-            wasm,
-            runner,
-            public,
-            acme,
-            dns,
-            tcp,
-            control,
-            billing,
-            clauses,
-            business,
-            customers,
-            mail,
+            bandwidth: document.offer.map(|it| it.bandwidth).unwrap_or_default(),
+            edge: document.edge,
+            wasm: document.wasm,
+            runner: document.runner,
+            public: document.public,
+            acme: document.acme,
+            dns: document.dns,
+            tcp: document.tcp,
+            control: document.control,
+            billing: document.billing.seller.clone(),
+            clauses: document.billing.clauses,
+            business: document.billing,
+            customers: document.customers,
+            mail: document.mail,
         })
     }
 }
