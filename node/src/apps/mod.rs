@@ -11,7 +11,11 @@ mod takedowns;
 pub(crate) mod testimony;
 pub(crate) mod tombstones;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bocage_protocol::{
     app::Write,
@@ -23,7 +27,10 @@ use bocage_protocol::{
 };
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::{
-    sync::{Notify, broadcast},
+    sync::{
+        Notify, Semaphore,
+        broadcast::{self, error::TryRecvError},
+    },
     time::sleep,
 };
 
@@ -32,6 +39,9 @@ use crate::handle::{Ask, NodeHandle};
 
 /// The time for a query or report of the daemon's own.
 const ASK_MAX: Duration = Duration::from_secs(10);
+/// Concurrent reads of single apps. Further ones wait, or a pass of every reconciler over a few hundred apps would fill
+/// the node's table of requests, and tenants' requests would be rejected.
+const READS_MAX: usize = 256;
 
 #[derive(Clone)]
 pub(crate) struct Apps {
@@ -39,11 +49,12 @@ pub(crate) struct Apps {
     pub(crate) node: NodeHandle,
     pub(crate) keys: Keypair,
     changes: broadcast::Sender<Option<CellId>>,
+    reads: Arc<Semaphore>,
 }
 
 impl Apps {
     pub(crate) fn new(me: NodeId, node: NodeHandle, keys: Keypair) -> Self {
-        Self { me, node, keys, changes: broadcast::Sender::new(1_024) }
+        Self { me, node, keys, changes: broadcast::Sender::new(1_024), reads: Arc::new(Semaphore::new(READS_MAX)) }
     }
 
     pub(crate) async fn ask(&self, command: Command) -> Result<Reply, Refusal> {
@@ -52,9 +63,11 @@ impl Apps {
 
     /// As last applied here. It needs no quorum and wakes no cell.
     pub(crate) async fn get(&self, cell: CellId) -> Option<Arc<Description>> {
+        let _turn = self.reads.acquire().await;
         self.list(Some(cell)).await.pop()
     }
 
+    /// It takes no turn, because [`Self::reconcile`] calls it while its own steps hold theirs.
     pub(crate) async fn all(&self) -> Vec<Arc<Description>> {
         self.list(None).await
     }
@@ -126,11 +139,16 @@ impl Apps {
         };
         let mut next = None;
         loop {
-            let cells = match next {
-                Some(cell) => vec![cell],
-                None => self.all().await.iter().map(|app| app.cell).collect(),
-            };
-            for cell in cells {
+            // The backlog is taken at once, so that a receiver that has lagged lists all apps only once.
+            let backlog = (0..changes.len()).map_while(|_| match changes.try_recv() {
+                Err(TryRecvError::Lagged(_)) => Some(None),
+                change => change.ok(),
+            });
+            let mut cells: BTreeSet<_> = backlog.chain([next]).collect();
+            if cells.contains(&None) {
+                cells.extend(self.all().await.iter().map(|app| Some(app.cell)));
+            }
+            for cell in cells.into_iter().flatten() {
                 active.entry(cell).and_modify(|changed| changed.notify_one()).or_insert_with(|| {
                     let changed = Arc::new(Notify::new());
                     work.push(settle(cell, changed.clone()));
@@ -153,4 +171,38 @@ impl Apps {
 
 fn unexpected() -> Refusal {
     Refusal::indefinite(Code::Unsupported, "unexpected response type from the node: this is a bug")
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_protocol::io::Input;
+    use futures::poll;
+    use tokio::task::unconstrained;
+
+    use super::*;
+    use crate::{clock::Clock, handle};
+
+    #[tokio::test]
+    async fn a_burst_of_changes_lists_the_apps_once_and_leaves_room_for_requests() {
+        let (node, mut driver) = handle::channel(Clock::start());
+        let apps = &Apps::new(NodeId::default(), node, Keypair::from_secret(&[1; 32]));
+        let mut reconcile = Box::pin(unconstrained(apps.reconcile(|cell| apps.get(cell).map(|_| None))));
+        let (mut lists, mut reads) = (0, 0);
+        for round in 0..10 {
+            assert!(poll!(&mut reconcile).is_pending());
+            for number in (0..2_000_u32).filter(|_| round == 0) {
+                apps.changed(Some(CellId(blake3::hash(&number.to_le_bytes()).into())));
+                apps.changed(None);
+            }
+            while let Ok(Input::Command { context, command }) = driver.inputs.try_recv() {
+                if *command == Command::Cells(None) {
+                    driver.reply(context.request, Ok(Reply::Cells(Vec::new())));
+                    lists += 1;
+                } else {
+                    reads += 1;
+                }
+            }
+        }
+        assert_eq!((lists, reads), (2, READS_MAX), "one list is from the start");
+    }
 }

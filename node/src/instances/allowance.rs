@@ -22,9 +22,13 @@ impl Allowance {
         }
         let wanted = start.resources;
         if !self.0.covers(&wanted) {
-            let usage = usage(host, start).await;
-            host.conditions.borrow().check_quota(start.tenant, &usage).map_err(|refusal| refusal.detail)?;
-            if host.offer().await.is_some_and(|(total, used)| !total.covers(&used)) {
+            let check = |usage| host.conditions.borrow().check_quota(start.tenant, &usage).map_err(|it| it.detail);
+            let offer = host.offer().await;
+            // The tenant's own usage takes reading every app, and is at most the node's.
+            if offer.is_none_or(|(_, used)| check(Usage { apps: 0, resources: used.plus(&wanted) }).is_err()) {
+                check(usage(host, start).await)?;
+            }
+            if offer.is_some_and(|(total, used)| !total.covers(&used)) {
                 return Err(format!(
                     "this node has no room for {wanted}: ask for less, or stop the app and deploy again"
                 ));
