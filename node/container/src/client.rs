@@ -139,9 +139,19 @@ impl Client {
         self.call(Request::List).await
     }
 
+    /// As [`Self::report`], for the pods whose names start with `prefix`. The runner reads no other pod's cgroups.
+    pub async fn report_named(&self, prefix: &str) -> Result<Vec<crate::PodReport>> {
+        match self.call(Request::ListNamed { prefix: prefix.into() }).await {
+            Err(error) if error.message.starts_with(wire::UNKNOWN_REQUEST) => {
+                Ok(self.report().await?.into_iter().filter(|it| it.status.pod.starts_with(prefix)).collect())
+            }
+            result => result,
+        }
+    }
+
     /// One pod's services, or none if it is gone.
     pub async fn services(&self, pod: &str) -> Result<Vec<ServiceReport>> {
-        let Some(mut report) = self.report().await?.into_iter().find(|it| it.status.pod == pod) else {
+        let Some(mut report) = self.report_named(pod).await?.into_iter().find(|it| it.status.pod == pod) else {
             return Ok(Vec::new());
         };
         let measured = tokio::time::timeout(MEASURE_MAX, self.call(Request::ScratchUse { pod: pod.into() })).await;
@@ -199,7 +209,7 @@ impl Client {
         self.addressed_socket(request).await.map(|(socket, ())| socket)
     }
 
-    async fn addressed_socket<T: DeserializeOwned>(&self, request: Request) -> Result<(TcpStream, T)> {
+    pub(crate) async fn addressed_socket<T: DeserializeOwned>(&self, request: Request) -> Result<(TcpStream, T)> {
         let (to, mut fds) = self.reply(&self.open(request).await?).await?;
         let socket = fds.pop().ok_or_else(|| Error::host("cannot receive a socket: too many open files"))?;
         Ok((TcpStream::from_std(socket.into()).or_cannot("register a socket")?, to))
@@ -227,7 +237,7 @@ impl Client {
         Ok(self.reply(&self.open(request).await?).await?.0)
     }
 
-    async fn open(&self, request: Request) -> Result<UnixStream> {
+    pub(crate) async fn open(&self, request: Request) -> Result<UnixStream> {
         let stream = self.dial().await.map_err(|error| self.unreachable(&error))?;
         wire::send(&stream, &request, &[]).await.map_err(|error| self.unreachable(&error))?;
         Ok(stream)
@@ -279,6 +289,7 @@ mod tests {
                     Request::Start(_) => "start",
                     Request::Resume(_) => "resume",
                     Request::Rescue { .. } => "rescue",
+                    Request::List => "list",
                     _ => wire::UNKNOWN_REQUEST,
                 };
                 wire::send(&stream, &Result::<()>::Err(Error::host(answer)), &[]).await.unwrap();
@@ -292,5 +303,6 @@ mod tests {
         spec.options.values.insert(bocage_workload::Value::Url);
         assert_eq!(client.launch(spec).await.unwrap_err().message, wire::UNKNOWN_REQUEST);
         assert!(client.accept_hairpin("p").await.unwrap().is_none());
+        assert_eq!(client.report_named("p").await.unwrap_err().message, "list");
     }
 }

@@ -5,6 +5,7 @@
 
 mod api;
 mod client;
+mod direct;
 mod config;
 pub mod exec;
 mod redact;
@@ -24,6 +25,7 @@ pub use api::{
 };
 pub use client::Client;
 pub use config::{Config, Outbound};
+pub use direct::{Direct, DirectStream};
 pub use holder::user::{User, resolve_user};
 pub use host::child::dispatch;
 pub use host::directory::clean;

@@ -189,10 +189,8 @@ impl Runner {
             Request::LaunchRescue { spec, exec } => self.rescue(spec, exec, &mut client).await,
             Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
             Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
-            Request::List => {
-                let list = |it: &Self| Ok(it.all().iter().map(|pod| pod.report()).collect::<Vec<_>>());
-                reply(&client, self.on_thread(list).await).await
-            }
+            Request::List => self.list("", &client).await,
+            Request::ListNamed { prefix } => self.list(&prefix, &client).await,
             Request::Connect { pod, service, port } => {
                 pass_socket(
                     &client,
@@ -204,6 +202,14 @@ impl Runner {
                 pass_socket(&client, self.connect(&pod, async move |it| it.connect(service.as_deref(), port).await))
                     .await
             }
+            Request::ConnectDirect { pod, service, port } => {
+                pass_socket(
+                    &client,
+                    self.in_sandbox(&pod, async move |it| it.connect_direct(service.as_deref(), port).await),
+                )
+                .await
+            }
+            Request::FollowLease { pod } => self.publish_lease(&pod, &client).await,
             Request::AcceptPrivate { pod } => pass_socket(&client, self.accept(&pod, |it| &it.private.backlog)).await,
             Request::Accept { pod } => pass_socket(&client, self.accept(&pod, |it| &it.buckets)).await,
             Request::AcceptHairpin { pod } => pass_socket(&client, self.accept(&pod, |it| &it.hairpin.backlog)).await,
@@ -238,6 +244,11 @@ impl Runner {
 
     fn all(&self) -> Vec<Arc<Pod>> {
         self.pods.borrow().values().cloned().collect()
+    }
+
+    async fn list(self: &Arc<Self>, prefix: &str, client: &UnixStream) -> io::Result<()> {
+        let pods: Vec<_> = self.pods.borrow().values().filter(|it| it.name.starts_with(prefix)).cloned().collect();
+        reply(client, self.on_thread(move |_| Ok(pods.iter().map(|it| it.report()).collect::<Vec<_>>())).await).await
     }
 
     async fn info(self: &Arc<Self>) -> Info {
@@ -322,8 +333,20 @@ impl Runner {
         name: &str,
         dial: impl AsyncFnOnce(Arc<Sandbox>) -> Result<OwnedFd>,
     ) -> Result<(OwnedFd, ())> {
+        Ok((self.in_sandbox(name, dial).await?, ()))
+    }
+
+    /// Fails as soon as the pod is disconnected.
+    async fn in_sandbox<T>(&self, name: &str, work: impl AsyncFnOnce(Arc<Sandbox>) -> Result<T>) -> Result<T> {
         let pod = self.find(name)?;
-        Ok((pod.disconnect.run_until_cancelled(dial(pod.sandbox()?)).await.ok_or_else(|| pod.stopped())??, ()))
+        pod.disconnect.run_until_cancelled(work(pod.sandbox()?)).await.ok_or_else(|| pod.stopped())?
+    }
+
+    /// It sends no errors: the end of the stream revokes the lease.
+    async fn publish_lease(&self, name: &str, client: &UnixStream) -> io::Result<()> {
+        let Ok(pod) = self.find(name) else { return Ok(()) };
+        let Ok(lease) = pod.sandbox().map(|it| it.lease.clone()) else { return Ok(()) };
+        while_connected(client, pod.disconnect.run_until_cancelled(lease.publish(client))).await.map(drop)
     }
 
     async fn logs(&self, name: &str, client: &UnixStream) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 
@@ -18,6 +19,10 @@ pub trait Attached: Send + Sync {
     fn mark_seeded(&self, volume: &str) -> BoxFuture<'_, Result<(), String>>;
     /// Called before each write to a connection, so it must be cheap.
     fn is_leased(&self) -> bool;
+    /// When the lease lapses unless it is renewed, on `CLOCK_BOOTTIME`. With `None`, the runner relays all connections.
+    fn lease_end(&self) -> Option<Duration> {
+        None
+    }
     /// Resolves once another writer has taken over.
     fn fenced(&self) -> BoxFuture<'_, ()>;
     /// Resolves when the pod should stop in order and detach, because a restore or import replaces its volumes.

@@ -80,7 +80,9 @@ pub(super) fn authority(parts: &Parts) -> Result<Authority, Rejected> {
 
 /// Runtimes take the scheme and authority from the URI.
 pub(super) fn make_absolute(parts: &mut Parts, scheme: Scheme, authority: Authority) -> Result<(), Rejected> {
-    if let Ok(host) = HeaderValue::from_str(authority.as_str()) {
+    if parts.headers.get(header::HOST).is_none_or(|host| host != authority.as_str())
+        && let Ok(host) = HeaderValue::from_str(authority.as_str())
+    {
         parts.headers.insert(header::HOST, host);
     }
     let path = parts.uri.path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));

@@ -2,7 +2,7 @@
 use std::{
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
 };
 
 use bocage_node_core::runtime::Activity;
@@ -16,7 +16,11 @@ pub(super) use bocage_node_core::runtime::BoxError;
 
 /// A body that is all here.
 pub fn full(bytes: impl Into<Bytes>) -> Body {
-    Full::new(bytes.into()).map_err(|never| match never {}).boxed_unsync()
+    let bytes = bytes.into();
+    if bytes.is_empty() {
+        return Body::default();
+    }
+    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
 /// The same body, which drops `kept` when it is dropped.
@@ -64,8 +68,12 @@ impl<T: Unpin> http_body::Body for Keeping<T> {
 
 /// A request's body, so far as it must be sent again when an instance fails.
 pub(super) enum Replay {
+    Empty,
     /// All of it is here, and counted.
-    Whole { bytes: Bytes, _memory: OwnedSemaphorePermit },
+    Whole {
+        bytes: Bytes,
+        _memory: OwnedSemaphorePermit,
+    },
     /// Too long to keep: it can be sent once.
     Once(Option<Body>),
 }
@@ -77,11 +85,23 @@ const KEPT_MAX: usize = 1 << 20;
 pub(super) const KEPT_BYTES_MAX: usize = 64 << 20;
 
 impl Replay {
+    /// `None` if the upload becomes idle first.
+    pub(super) async fn within(
+        upload: &Activity,
+        body: Body,
+        memory: &Arc<Semaphore>,
+    ) -> Option<Result<Self, BoxError>> {
+        if body.is_end_stream() {
+            return Some(Ok(Self::Empty));
+        }
+        Box::pin(upload.bound(Self::of(upload.watch(body), memory))).await
+    }
+
     /// Keeps a body that says it is short, while `memory` (of [`KEPT_BYTES_MAX`]) has room for it; passes any other on.
     ///
     /// # Errors
     /// When the client breaks off.
-    pub(super) async fn of(body: Body, memory: &Arc<Semaphore>) -> Result<Self, BoxError> {
+    async fn of(body: Body, memory: &Arc<Semaphore>) -> Result<Self, BoxError> {
         let short = body.size_hint().upper().filter(|upper| *upper <= KEPT_MAX as u64);
         let room = short.and_then(|upper| Arc::clone(memory).try_acquire_many_owned(u32::try_from(upper).ok()?).ok());
         match room {
@@ -93,6 +113,7 @@ impl Replay {
     /// A body to send; `None` when it was sent already and cannot be again.
     pub(super) fn take(&mut self) -> Option<Body> {
         match self {
+            Self::Empty => Some(Body::default()),
             Self::Whole { bytes, .. } => Some(full(bytes.clone())),
             Self::Once(body) => body.take(),
         }
@@ -100,7 +121,7 @@ impl Replay {
 
     /// Whether it can be sent once more.
     pub(super) fn can_repeat(&self) -> bool {
-        matches!(self, Self::Whole { .. } | Self::Once(Some(_)))
+        matches!(self, Self::Empty | Self::Whole { .. } | Self::Once(Some(_)))
     }
 }
 
@@ -122,11 +143,27 @@ pub(super) fn for_method(method: &http::Method, response: http::Response<Body>) 
 }
 
 /// Frees the source when the body becomes idle, even if the client never polls it again.
-pub(super) fn relay(body: Body, activity: Activity) -> Body {
+///
+/// A body that has arrived whole needs no task for that, and leaves in one write with its head.
+pub(super) fn relay(mut body: Body, activity: Activity) -> Body {
     if body.is_end_stream() {
         return body;
     }
-    let (sender, relayed) = channel(2);
+    let first = poll_now(&mut body);
+    let has_data = matches!(&first, Poll::Ready(Some(Ok(frame))) if frame.is_data());
+    let second = if has_data { poll_now(&mut body) } else { Poll::Pending };
+    let arrived = match (first, second) {
+        (Poll::Ready(Some(Ok(frame))), Poll::Ready(None)) => return full(frame.into_data().unwrap_or_default()),
+        (first, second) => [first, second],
+    };
+    let (sender, relayed) = channel(arrived.len());
+    for polled in arrived {
+        let Poll::Ready(frame) = polled else { break };
+        let is_last = !matches!(frame, Some(Ok(_)));
+        if sender.try_send(frame).is_err() || is_last {
+            return relayed;
+        }
+    }
     let mut body = activity.watch(body);
     let copy = async move {
         loop {
@@ -142,4 +179,44 @@ pub(super) fn relay(body: Body, activity: Activity) -> Body {
     };
     tokio::spawn(async move { activity.bound(copy).await });
     relayed
+}
+
+fn poll_now(body: &mut Body) -> Poll<Polled> {
+    if body.is_end_stream() {
+        return Poll::Ready(None);
+    }
+    Pin::new(body).poll_frame(&mut Context::from_waker(Waker::noop()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_relayed_body_is_the_same_however_much_of_it_had_arrived() {
+        // Letters are data, `+` trailers, `!` an error and `.` the end.
+        let polled = |sign| match sign {
+            b'.' => None,
+            b'!' => Some(Err("cut".into())),
+            b'+' => Some(Ok(Frame::trailers(http::HeaderMap::new()))),
+            letter => Some(Ok(Frame::data(vec![letter].into()))),
+        };
+        for script in [".", "!", "+.", "a.", "a!", "a+.", "ab.", "abc!", "abc+."] {
+            for (early, late) in (0..=script.len()).map(|at| script.split_at(at)) {
+                let (sender, source) = channel(8);
+                let send = |signs: &str| signs.bytes().for_each(|sign| sender.try_send(polled(sign)).unwrap());
+                send(early);
+                let (mut body, mut seen) = (relay(source, Activity::new(Duration::from_mins(1))), String::new());
+                assert_eq!(body.size_hint().exact().is_some(), early == "a.");
+                send(late);
+                while !seen.ends_with(['.', '!']) {
+                    let sign = |frame: Frame<Bytes>| frame.data_ref().map_or('+', |data| data[0].into());
+                    seen.push(body.frame().await.map_or('.', |frame| frame.map_or('!', sign)));
+                }
+                assert_eq!(seen, script);
+            }
+        }
+    }
 }

@@ -11,7 +11,7 @@ use bocage_node_core::{
 };
 use bocage_protocol::{
     command::Command,
-    id::{NodeId, TraceId},
+    id::{InstanceId, NodeId, TraceId},
     refusal::{Code, Refusal},
     route::{AppRoute, Attempt, Decision, RequestFacts, Table, Target},
 };
@@ -142,7 +142,10 @@ impl Entry {
         let is_browser = error_page::is_wanted(request.headers());
         let mut response = match self.storage.as_deref().filter(|storage| storage.recognises(&request)) {
             Some(storage) => {
-                crate::storage::answer(storage, request, |request| Box::pin(self.route(request, client, true))).await
+                Box::pin(crate::storage::answer(storage, request, |request| {
+                    Box::pin(self.route(request, client, true))
+                }))
+                .await
             }
             None => self.route(request, client, false).await,
         };
@@ -203,7 +206,7 @@ impl Entry {
             return response;
         }
         let upload = Activity::new(policy(&self.node.table()).idle_timeout);
-        let mut body = match upload.bound(Replay::of(upload.watch(body), &self.kept)).await {
+        let mut body = match Replay::within(&upload, body, &self.kept).await {
             Some(Ok(body)) => body,
             Some(Err(_)) => return body_interrupted(),
             None => {
@@ -228,7 +231,7 @@ impl Entry {
             let repeatable = parts.method.is_idempotent() || (is_keyed && http.retry_keyed);
             let facts =
                 RequestFacts { host: &host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
-            let decision = table.decide_by_load(&facts, &attempt, |instance| self.load.of(instance));
+            let decision = table.decide_by_load(&facts, &attempt, |instance| self.busy_requests(instance));
             attempt.follows(&decision);
             match decision {
                 // A connection carries only the requests of the app whose key protects it.
@@ -287,6 +290,14 @@ impl Entry {
         }
     }
 
+    /// A request that waits for its app's leader would wait as long at any other instance.
+    fn busy_requests(&self, instance: InstanceId) -> usize {
+        match self.load.of(instance) {
+            0 => 0,
+            in_flight => in_flight.saturating_sub(self.runtime.waiting_for_state(instance)),
+        }
+    }
+
     pub(super) fn guard(&self, body: Body, route: Arc<AppRoute>) -> Body {
         crate::Denylist::guard(&self.denylist, body, move |list| list.covers(&route))
     }
@@ -304,7 +315,10 @@ impl Entry {
     }
 
     async fn resolve(&self, host: &str, trace: TraceId, within: Duration) -> Result<(), Refusal> {
-        match self.node.ask(Ask { trace, ..Ask::within(within) }, Command::Resolve { host: host.to_owned() }).await {
+        // Boxed like the other rare steps, because every request copies the future of `route` several times.
+        let asked =
+            Box::pin(self.node.ask(Ask { trace, ..Ask::within(within) }, Command::Resolve { host: host.to_owned() }));
+        match asked.await {
             // The node is overloaded, which is 503 for a visitor and not 429.
             Err(refusal) if refusal.code == Code::Full => Err(Refusal { code: Code::Unreachable, ..refusal }),
             result => result.map(drop),
@@ -313,7 +327,7 @@ impl Entry {
 
     async fn attempt(&self, request: Request<Body>, target: &Target, idle: Duration) -> Tried {
         if !target.local {
-            return self.forwarder.send(target, request, idle).await;
+            return Box::pin(self.forwarder.send(target, request, idle)).await;
         }
         match local::serve(self.me, &*self.runtime, target.instance, request, idle).await {
             Ok(response) => Tried::Answered(response),

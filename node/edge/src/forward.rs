@@ -46,9 +46,11 @@ impl Forwarder {
         headers::address(request.headers_mut(), target.instance, idle);
         let activity = Activity::new(idle + IDLE_MARGIN);
         let timer = activity.clone();
+        let has_body = !http_body::Body::is_end_stream(request.body());
+        let sent = Box::pin(async move { timer.bound(sender.send(request.map(|body| timer.watch(body)))).await });
         // In a task, so that a client's hang-up does not reset the stream before the guest has read the body.
-        let sent = tokio::spawn(async move { timer.bound(sender.send(request.map(|body| timer.watch(body)))).await });
-        let mut response = match sent.await {
+        let sent = if has_body { tokio::spawn(sent).await } else { Ok(sent.await) };
+        let mut response = match sent {
             Ok(Some(Ok(response))) => response.map(boxed),
             Ok(Some(Err(SendError { cause, untouched: true }))) => return untouched(&cause.to_string()),
             Ok(Some(Err(SendError { cause, untouched: false }))) => {

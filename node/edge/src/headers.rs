@@ -1,5 +1,5 @@
 //! Headers that an edge reads, sets and takes away.
-use std::time::Duration;
+use std::{cell::RefCell, time::Duration};
 
 use bocage_node_core::runtime::Rested;
 use bocage_protocol::id::{CellId, InstanceId, NodeId, TraceId};
@@ -29,16 +29,28 @@ pub(super) fn trace(headers: &mut HeaderMap) -> TraceId {
     if let Some(trace) = given {
         return trace;
     }
-    let mut bytes = [0; 24];
-    if getrandom::fill(&mut bytes).is_err() {
-        return TraceId::default();
-    }
+    let Some(bytes) = random_ids() else { return TraceId::default() };
     let (trace, span) = bytes.split_at(16);
-    let hex = |bytes: &[u8]| data_encoding::HEXLOWER.encode(bytes);
-    if let Ok(value) = HeaderValue::from_str(&format!("00-{}-{}-00", hex(trace), hex(span))) {
+    let mut text = *b"00-00000000000000000000000000000000-0000000000000000-00";
+    data_encoding::HEXLOWER.encode_mut(trace, &mut text[3..35]);
+    data_encoding::HEXLOWER.encode_mut(span, &mut text[36..52]);
+    if let Ok(value) = HeaderValue::from_bytes(&text) {
         headers.insert(TRACEPARENT, value);
     }
     TraceId(trace.try_into().unwrap_or_default())
+}
+
+/// A trace id and a span id. One system call serves many requests.
+fn random_ids() -> Option<[u8; 24]> {
+    thread_local!(static UNUSED: RefCell<Vec<[u8; 24]>> = const { RefCell::new(Vec::new()) });
+    UNUSED.with_borrow_mut(|unused| {
+        if unused.is_empty() {
+            let mut batch = vec![[0; 24]; 64];
+            getrandom::fill(batch.as_flattened_mut()).ok()?;
+            *unused = batch;
+        }
+        unused.pop()
+    })
 }
 
 fn parse_traceparent(text: &str) -> Option<TraceId> {
@@ -47,7 +59,8 @@ fn parse_traceparent(text: &str) -> Option<TraceId> {
     if version.len() != 2 || version == "ff" || trace.len() != 32 || span.len() != 16 {
         return None;
     }
-    let bytes: [u8; 16] = data_encoding::HEXLOWER.decode(trace.as_bytes()).ok()?.try_into().ok()?;
+    let mut bytes = [0; 16];
+    data_encoding::HEXLOWER.decode_mut(trace.as_bytes(), &mut bytes).ok()?;
     (bytes != [0; 16]).then_some(TraceId(bytes))
 }
 
@@ -91,7 +104,8 @@ pub(super) fn answered_by<B>(response: &mut http::Response<B>, node: NodeId) {
 pub(super) fn sanitise(headers: &mut HeaderMap) {
     const HOP_BY_HOP: [&str; 7] =
         ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade", "http2-settings"];
-    let listed: Vec<String> = list(headers, "connection").map(str::to_ascii_lowercase).collect();
+    let listed: Vec<String> =
+        list(headers, "connection").filter(|name| !HOP_BY_HOP.contains(name)).map(str::to_ascii_lowercase).collect();
     remove_if(headers, |name| {
         name.starts_with("x-bocage-") || HOP_BY_HOP.contains(&name) || listed.iter().any(|it| it == name)
     });

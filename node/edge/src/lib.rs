@@ -21,6 +21,7 @@ mod limiter;
 mod load;
 mod forward;
 mod pool;
+mod batched;
 mod spool;
 mod peers;
 mod porch;

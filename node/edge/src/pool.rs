@@ -17,7 +17,7 @@ use hyper::{
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
 
-use crate::{Body, PARSED_FIELDS_MAX, Peers, body::BoxError, full};
+use crate::{Body, PARSED_FIELDS_MAX, Peers, batched::Batched, body::BoxError, full};
 
 /// Requests in flight from one edge to one peer; further ones wait.
 pub(super) const STREAMS_MAX: u32 = 4_095;
@@ -66,7 +66,7 @@ impl Pool {
         // A stream stays on the path that it was opened on, so a new path needs a new connection.
         if !slot.is_usable() || matches!(*slot, Slot::Http2 { relayed, .. } if relayed != is_relayed) {
             let stream = peers.connect(peer).await?;
-            *slot = match probe(stream).await {
+            *slot = match Box::pin(probe(stream)).await {
                 Ok(sender) => Slot::Http2 { sender, relayed: is_relayed },
                 Err(_) => Slot::Http1 { until: Instant::now() + PROBE_AGAIN },
             };
@@ -108,7 +108,7 @@ async fn probe(stream: Box<dyn crate::PeerStream>) -> Result<http2::SendRequest<
         .max_header_list_size(HEAD_BYTES_MAX)
         .max_concurrent_reset_streams(STREAMS_MAX as usize)
         .max_local_error_reset_streams(None)
-        .handshake(TokioIo::new(stream))
+        .handshake(TokioIo::new(Batched::new(stream)))
         .await?;
     tokio::spawn(connection);
     sender.send_request(Request::options("http://peer/").body(full(""))?).await?;

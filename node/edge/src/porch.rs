@@ -22,6 +22,7 @@ use hyper_util::{
 
 use crate::{
     CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX, Entry, PARSED_FIELDS_MAX, PeerStream, Peers, admission,
+    batched::Batched,
     body::{Body, boxed, for_method},
     frontend, full, headers, local, pool,
     problem::problem,
@@ -73,10 +74,11 @@ impl Porch {
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             requests.note();
             let (porch, method) = (Arc::clone(&self), request.method().clone());
-            async move { Ok::<_, Infallible>(for_method(&method, porch.answer(request).await)) }
+            // Boxed, because hyper moves it several times on the way into a task.
+            Box::pin(async move { Ok::<_, Infallible>(for_method(&method, porch.answer(request).await)) })
         });
         let server = server();
-        let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(stream), service));
+        let mut connection = std::pin::pin!(server.serve_connection(TokioIo::new(Batched::new(stream)), service));
         let closing = async {
             leaving.closing().await;
             // A request that is already on its way gets a definite refusal, not a closed stream.
@@ -112,7 +114,9 @@ impl Porch {
             parts.headers.get(frontend::SERVICE).filter(|_| !parts.headers.contains_key(headers::INSTANCE))
         {
             let declined = || problem(&Refusal::definite(Code::NotFound, "this node does not serve that"));
-            return self.service(name, &parts.headers, boxed(body)).await.map_or_else(declined, Response::new);
+            return Box::pin(self.service(name, &parts.headers, boxed(body)))
+                .await
+                .map_or_else(declined, Response::new);
         }
         let Some((instance, idle)) = headers::addressed(&mut parts.headers) else {
             return problem(&Refusal::definite(Code::Invalid, "a forwarded request must specify its instance"));

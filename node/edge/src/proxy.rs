@@ -2,7 +2,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use http::{
-    HeaderMap, HeaderValue,
+    HeaderMap, HeaderName, HeaderValue,
     uri::{Authority, Scheme},
 };
 use ipnet::IpNet;
@@ -51,14 +51,19 @@ pub(super) fn identify(headers: &mut HeaderMap, peer: IpAddr, host: &Authority, 
         name.starts_with("x-forwarded") || IDENTIFYING.contains(&name)
     });
     let scheme = if secure { Scheme::HTTPS } else { Scheme::HTTP };
-    let client = client.to_string();
+    let text = |text: &str| HeaderValue::from_str(text).ok();
+    let client = text(&client.to_string());
+    let proto =
+        if secure { const { HeaderValue::from_static("https") } } else { const { HeaderValue::from_static("http") } };
+    // Room for the trace and the instance too.
+    headers.reserve(8);
     for (name, value) in [
-        ("x-forwarded-for", client.as_str()),
-        ("x-real-ip", &client),
-        ("x-forwarded-host", host.as_str()),
-        ("x-forwarded-proto", scheme.as_str()),
+        (const { HeaderName::from_static("x-forwarded-for") }, client.clone()),
+        (const { HeaderName::from_static("x-real-ip") }, client),
+        (const { HeaderName::from_static("x-forwarded-host") }, text(host.as_str())),
+        (const { HeaderName::from_static("x-forwarded-proto") }, Some(proto)),
     ] {
-        if let Ok(value) = HeaderValue::from_str(value) {
+        if let Some(value) = value {
             headers.insert(name, value);
         }
     }

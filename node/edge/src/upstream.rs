@@ -18,7 +18,10 @@ use bocage_protocol::{
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header, uri::Scheme};
 use hyper_util::{
-    client::legacy::Client,
+    client::legacy::{
+        Client,
+        connect::{Connected, Connection},
+    },
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
 use tokio::{
@@ -27,7 +30,7 @@ use tokio::{
 };
 
 use crate::{
-    PARSED_FIELDS_MAX,
+    PARSED_FIELDS_MAX, PeerStream,
     body::{self, Body, Keeping},
     compress::{Accepted, Compressor},
     problem, websocket,
@@ -48,10 +51,16 @@ pub struct Upstream {
 }
 
 #[derive(Clone)]
-struct Connector(Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>);
+struct Connector(Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> + Send + Sync>);
+
+impl Connection for Box<dyn PeerStream> {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
 
 impl tower::Service<Uri> for Connector {
-    type Response = TokioIo<TcpStream>;
+    type Response = TokioIo<Box<dyn PeerStream>>;
     type Error = io::Error;
     type Future = BoxFuture<'static, io::Result<Self::Response>>;
 
@@ -60,7 +69,7 @@ impl tower::Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        (self.0)().and_then(|stream| async { stream.set_nodelay(true).map(|()| TokioIo::new(stream)) }).boxed()
+        (self.0)().map_ok(TokioIo::new).boxed()
     }
 }
 
@@ -70,18 +79,18 @@ impl Upstream {
         connect: impl Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
         always_http2: bool,
     ) -> Self {
-        Self::build(Connector(Arc::new(connect)), always_http2, true)
+        let connect = move || connect().and_then(|stream| async { stream.set_nodelay(true).map(|()| stream) }).boxed();
+        Self::over(connect, always_http2, true)
     }
 
-    /// Opens a connection for each request, for a `connect` that spreads them over several instances.
-    pub fn unpooled(
-        connect: impl Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
+    /// The same over any stream. Unless `is_pooled`, each request opens one, so `connect` can spread them over instances.
+    pub fn over<S: PeerStream + 'static>(
+        connect: impl Fn() -> BoxFuture<'static, io::Result<S>> + Send + Sync + 'static,
         always_http2: bool,
+        is_pooled: bool,
     ) -> Self {
-        Self::build(Connector(Arc::new(connect)), always_http2, false)
-    }
-
-    fn build(connector: Connector, always_http2: bool, is_pooled: bool) -> Self {
+        let connector =
+            Connector(Arc::new(move || connect().map_ok(|stream| Box::new(stream) as Box<dyn PeerStream>).boxed()));
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(POOLED_MAX);
         if !is_pooled {

@@ -93,6 +93,11 @@ pub(crate) trait Prepared: Send + Sync {
 pub(crate) trait Running: Any + Send + Sync {
     fn serve(&self, request: Request<Body>, context: RequestContext) -> Served<'_>;
 
+    /// Its requests that wait for the app's leader.
+    fn waiting_for_state(&self) -> usize {
+        0
+    }
+
     /// Whether it also satisfies this order, without a restart.
     fn satisfies(&self, _start: &Start) -> bool {
         false

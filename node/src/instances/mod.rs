@@ -165,14 +165,15 @@ impl Instances {
         lock(&self.activators).entry(instance).or_insert_with(new).clone()
     }
 
-    async fn dispatch(
-        &self,
-        instance: InstanceId,
-        request: Request<Body>,
-        context: RequestContext,
-    ) -> Result<Response<Body>, RunError> {
-        let running = timeout_at(context.deadline.into(), self.running(instance)).await;
-        running.ok().flatten().ok_or(RunError::NotRunning)?.serve(request, context).await
+    fn running_now(&self, instance: InstanceId) -> Option<Arc<dyn Running>> {
+        lock(&self.slots).get(&instance)?.serving.borrow().running()
+    }
+
+    async fn running_by(&self, instance: InstanceId, deadline: Instant) -> Option<Arc<dyn Running>> {
+        match self.running_now(instance) {
+            None => Box::pin(timeout_at(deadline.into(), self.running(instance))).await.ok()?,
+            running => running,
+        }
     }
 }
 
@@ -185,7 +186,10 @@ impl Runtime for Instances {
             let in_use =
                 timeout_at(context.deadline.into(), activator.clone().enter()).await.or(Err(RunError::NotRunning))?;
             let (exchange, request) = Exchange::begin(self.host.meters.of(instance.cell), request, began).await;
-            let result = self.dispatch(instance, request, context).await;
+            let result = match self.running_by(instance, context.deadline).await {
+                Some(running) => running.serve(request, context).await,
+                None => Err(RunError::NotRunning),
+            };
             if !result.as_ref().map_or_else(RunError::status, Response::status).is_server_error() {
                 lock(&activator.vitals).recover();
             }
@@ -194,5 +198,9 @@ impl Runtime for Instances {
             let is_denied = move |list: &Denylist| list.cells.contains(&instance.cell);
             Ok(response.map(|body| keeping(Denylist::guard(&self.host.denylist, body, is_denied), in_use)))
         })
+    }
+
+    fn waiting_for_state(&self, instance: InstanceId) -> usize {
+        self.running_now(instance).map_or(0, |it| it.waiting_for_state())
     }
 }

@@ -32,12 +32,14 @@ const PIECE_BYTES: usize = 16 << 10;
 pub(crate) struct Exchange {
     meter: Arc<Meter>,
     began: Instant,
-    visit: Option<Visit>,
+    visit: Option<Box<Visit>>,
 }
 
 impl Exchange {
     pub(crate) async fn begin(meter: Arc<Meter>, request: Request<Body>, began: Instant) -> (Self, Request<Body>) {
-        let exchange = Self { meter: meter.clone(), began, visit: Some(Visit::of(&request)) };
+        let is_skipped = lock(&meter.visits).skip_if_full();
+        let exchange =
+            Self { meter: meter.clone(), began, visit: (!is_skipped).then(|| Box::new(Visit::of(&request))) };
         let head = request.uri().path_and_query().map_or(0, |it| it.as_str().len()) + size(request.headers());
         meter.pass(Direction::Received, head).await;
         let activity = request.extensions().get::<Activity>().cloned();
@@ -65,7 +67,7 @@ impl Exchange {
 impl Drop for Exchange {
     fn drop(&mut self) {
         let Some(visit) = self.visit.take() else { return };
-        let visit = Visit { at: wall().0, duration_ms: millis(self.began.elapsed()), ..visit };
+        let visit = Visit { at: wall().0, duration_ms: millis(self.began.elapsed()), ..*visit };
         if lock(&self.meter.visits).push(visit) {
             self.meter.visited.notify_one();
         }

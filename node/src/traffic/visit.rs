@@ -87,10 +87,14 @@ pub(super) struct Pending {
 }
 
 impl Pending {
+    /// Counts a request that would not be logged anyway, which saves making its entry.
+    pub(super) fn skip_if_full(&mut self) -> bool {
+        self.visits.get_mut(PENDING_MAX - 1).map(|last| last.skipped += 1).is_some()
+    }
+
     /// Returns whether it is the first since the last write.
     pub(super) fn push(&mut self, visit: Visit) -> bool {
-        if let Some(last) = self.visits.get_mut(PENDING_MAX - 1) {
-            last.skipped += 1;
+        if self.skip_if_full() {
             return false;
         }
         self.last_id = (self.last_id + 1).max(visit.at.saturating_mul(1_000));

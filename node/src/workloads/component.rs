@@ -128,6 +128,10 @@ impl Running for Loaded {
     fn serve(&self, request: Request<Body>, context: RequestContext) -> Served<'_> {
         self.components.idempotent.serve(self.instance, request, context)
     }
+
+    fn waiting_for_state(&self) -> usize {
+        self.components.wasm.waiting_for_state(self.instance)
+    }
 }
 
 impl Drop for Loaded {

@@ -124,3 +124,19 @@ async fn a_long_book_lists_its_newest_thousand_and_pages_through_the_rest() {
     let first = world.runtime.handle(INSTANCE, request("GET", "/entries?after=0", ""), super::world::context(None));
     assert_eq!(first.await.unwrap().headers()["link"], "</entries?after=64>; rel=\"next\"");
 }
+
+#[tokio::test]
+async fn a_request_counts_as_waiting_only_during_its_calls_to_the_cell() {
+    let world = book().await;
+    let waiting = || bocage_node::runtime::Runtime::waiting_for_state(&*world.runtime, INSTANCE);
+    let stalled = world.cell.stall().await;
+    let release = async {
+        while waiting() < 2 {
+            tokio::task::yield_now().await;
+        }
+        drop(stalled);
+    };
+    let both = async { tokio::join!(world.sign("hello", "key"), world.get("/entries"), release) };
+    tokio::time::timeout(std::time::Duration::from_mins(1), both).await.unwrap().1.unwrap();
+    assert_eq!(waiting(), 0);
+}

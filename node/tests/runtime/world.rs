@@ -25,7 +25,7 @@ pub(crate) const GUESTBOOK: &[u8] = include_bytes!("../../../examples/guestbook/
 pub(crate) const INSTANCE: InstanceId = InstanceId { cell: CellId([7; 32]), number: 1 };
 
 /// The cell.
-pub(crate) struct Cell(Mutex<Agreed>);
+pub(crate) struct Cell(Mutex<Agreed>, tokio::sync::Mutex<()>);
 
 #[derive(Default)]
 struct Agreed {
@@ -50,11 +50,16 @@ pub(crate) enum Lost {
 impl Default for Cell {
     /// A leader begins with an entry of its own: no cell answers at index 0.
     fn default() -> Self {
-        Self(Mutex::new(Agreed { index: 1, ..Agreed::default() }))
+        Self(Mutex::new(Agreed { index: 1, ..Agreed::default() }), tokio::sync::Mutex::default())
     }
 }
 
 impl Cell {
+    /// Calls wait until the guard is dropped.
+    pub(crate) async fn stall(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.1.lock().await
+    }
+
     pub(crate) fn reads(&self) -> (u64, u64) {
         let agreed = self.0.lock().unwrap();
         (agreed.linear_reads, agreed.later_reads)
@@ -77,6 +82,7 @@ impl State for Cell {
     fn read(&self, _: InstanceId, _: u64, seen: Option<u64>, queries: Vec<Query>) -> Eventually<'_, Read> {
         Box::pin(async move {
             tokio::task::yield_now().await;
+            drop(self.stall().await);
             let mut agreed = self.0.lock().unwrap();
             match seen {
                 None => agreed.linear_reads += 1,
@@ -94,6 +100,7 @@ impl State for Cell {
     fn write(&self, _: InstanceId, _: u64, op: OpId, writes: Vec<Write>) -> Eventually<'_, Applied> {
         Box::pin(async move {
             tokio::task::yield_now().await;
+            drop(self.stall().await);
             let mut agreed = self.0.lock().unwrap();
             agreed.writes += 1;
             let lost = agreed.lose.take_if(|(nth, _)| {

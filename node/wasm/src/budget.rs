@@ -49,6 +49,7 @@ struct Usage {
     /// Requests that hold memory, and those of them that wait for more.
     holders: usize,
     blocked: usize,
+    state_calls: usize,
 }
 
 /// One instance's part of the budget.
@@ -128,20 +129,16 @@ impl Usage {
 }
 
 impl Account {
+    /// A slot for one request, if it need not wait.
+    pub(super) fn try_admit(self: &Arc<Self>) -> Option<Claim> {
+        let turn = Arc::clone(&self.turns).try_acquire_owned().ok()?;
+        self.take_slot().map(|()| self.claim(turn))
+    }
+
     /// A slot for one request.
     pub(super) async fn admit(self: &Arc<Self>) -> Result<Claim, RunError> {
-        let take_slot = || {
-            self.update(|ledger, usage| {
-                let fits = usage.slots < ledger.free_slots * SHARE_OF_FREE;
-                usage.slots += u64::from(fits);
-                fits.then_some(())
-            })
-        };
-        let claim = |turn| Claim { account: Arc::clone(self), bytes: AtomicU64::new(0), _turn: turn };
-        if let Ok(turn) = Arc::clone(&self.turns).try_acquire_owned()
-            && take_slot().is_some()
-        {
-            return Ok(claim(turn));
+        if let Some(claim) = self.try_admit() {
+            return Ok(claim);
         }
         let max = self.budget.waiting_max;
         let may_wait = self
@@ -152,10 +149,32 @@ impl Account {
         let _waiting = Counted::new(self, |usage| &mut usage.waiting);
         let queue = async {
             let turn = Arc::clone(&self.turns).acquire_owned().await.expect("this semaphore is never closed");
-            self.budget.until(take_slot).await;
-            claim(turn)
+            self.budget.until(|| self.take_slot()).await;
+            self.claim(turn)
         };
         tokio::time::timeout(WAIT_MAX, queue).await.map_err(|_| self.busy())
+    }
+
+    fn take_slot(&self) -> Option<()> {
+        self.update(|ledger, usage| {
+            let fits = usage.slots < ledger.free_slots * SHARE_OF_FREE;
+            usage.slots += u64::from(fits);
+            fits.then_some(())
+        })
+    }
+
+    fn claim(self: &Arc<Self>, turn: OwnedSemaphorePermit) -> Claim {
+        Claim { account: Arc::clone(self), bytes: AtomicU64::new(0), _turn: turn }
+    }
+
+    /// Counts a read or write of the app's state while it lasts.
+    pub(super) async fn call_state<T>(&self, call: impl Future<Output = T>) -> T {
+        let _calling = Counted::new(self, |usage| &mut usage.state_calls);
+        call.await
+    }
+
+    pub(super) fn state_calls(&self) -> usize {
+        self.update(|_, usage| usage.state_calls)
     }
 
     pub(super) fn busy(&self) -> RunError {

@@ -43,7 +43,8 @@ impl Handler {
     ) -> wasmtime::Result<()> {
         match self {
             Self::P2(code) => call_p2(code, store, request, respond).await,
-            Self::P3(code) => call_p3(code, store, request, respond).await,
+            // Boxed, so that requests of 0.2 do not pay for its size.
+            Self::P3(code) => Box::pin(call_p3(code, store, request, respond)).await,
         }
     }
 }

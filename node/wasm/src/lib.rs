@@ -282,7 +282,10 @@ impl WasmRuntime {
         let mut run = self.admit(app, Session::new(app.clone(), None), Activity::new(FIRST_MAX)).await?;
         let (code, (tell, told)) = (app.code.clone(), futures::channel::oneshot::channel());
         self.scheduler.spawn(Box::pin(async move {
-            let started = run.activity.bound(code.linked().instantiate_async(&mut run.store)).await;
+            let started = {
+                let mut starting = std::pin::pin!(code.linked().instantiate_async(&mut run.store));
+                run.activity.bound(std::future::poll_fn(|cx| scheduler::poll_timed(starting.as_mut(), cx).0)).await
+            };
             let started = started.map_or(Err(RunError::Deadline), |started| {
                 started.map(drop).map_err(|error| run.store.data().reason(&error))
             });
@@ -293,7 +296,10 @@ impl WasmRuntime {
     }
 
     async fn admit(&self, app: &Arc<App>, session: Session, activity: Activity) -> Result<Run, RunError> {
-        let claim = Arc::new(activity.bound(app.account.admit()).await.ok_or_else(|| app.account.busy())??);
+        let claim = Arc::new(match app.account.try_admit() {
+            Some(claim) => claim,
+            None => Box::pin(activity.bound(app.account.admit())).await.ok_or_else(|| app.account.busy())??,
+        });
         let store = Guest::store(app, &self.gate, session, Arc::clone(&claim));
         Ok(Run { store, claim, activity, cpu_max: self.config.cpu_max, _ticking: self.ticker.start() })
     }
@@ -325,6 +331,10 @@ impl Runtime for WasmRuntime {
             let response = self.handle(instance, request, context).await?;
             Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()))
         })
+    }
+
+    fn waiting_for_state(&self, instance: InstanceId) -> usize {
+        self.read_slots(|slots| slots.app(instance)).map_or(0, |app| app.account.state_calls())
     }
 }
 

@@ -3,6 +3,7 @@
 //! A request starts on the caller's executor, which costs no thread switch. As it uses CPU time it moves to the guest
 //! threads, then to low-priority ones. A looping guest therefore delays neither the edge nor short requests.
 use std::{
+    cell::Cell,
     future::poll_fn,
     pin::Pin,
     sync::{Arc, OnceLock},
@@ -17,6 +18,11 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// The CPU time after which a request moves to each level, and the nice value of that level's threads.
 const LEVELS: [(Duration, i32); 2] = [(Duration::from_millis(2), 0), (Duration::from_millis(50), 10)];
 
+thread_local! {
+    /// What [`poll_timed`] has measured in the current poll. Reading the CPU clock again would cost two system calls.
+    static TIMED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
 pub(super) struct Scheduler {
     threads: usize,
     /// Started on first use. `None` if that failed: requests then stay where they are.
@@ -28,6 +34,7 @@ impl Scheduler {
         Arc::new(Self { threads: threads.max(1), levels: Default::default() })
     }
 
+    /// The request must poll its guest through [`poll_timed`].
     pub(super) fn spawn(self: &Arc<Self>, request: BoxFuture<'static, ()>) {
         Arc::clone(self).run(&Handle::current(), 0, Duration::ZERO, request);
     }
@@ -36,8 +43,9 @@ impl Scheduler {
         executor.spawn(async move {
             let Some(&(after, nice)) = LEVELS.get(next) else { return request.await };
             let moves = poll_fn(|cx| {
-                let (polled, cpu) = poll_timed(request.as_mut(), cx);
-                used += cpu;
+                TIMED.take();
+                let polled = request.as_mut().poll(cx);
+                used += TIMED.take();
                 if polled.is_pending() && used > after { Poll::Ready(true) } else { polled.map(|()| false) }
             });
             if moves.await {
@@ -76,5 +84,7 @@ impl Drop for Scheduler {
 pub(super) fn poll_timed<F: Future + ?Sized>(future: Pin<&mut F>, cx: &mut Context<'_>) -> (Poll<F::Output>, Duration) {
     let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
     let before = now();
-    (future.poll(cx), now().saturating_sub(before))
+    let (polled, used) = (future.poll(cx), now().saturating_sub(before));
+    TIMED.set(TIMED.get() + used);
+    (polled, used)
 }

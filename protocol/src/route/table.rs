@@ -225,6 +225,9 @@ impl Table {
         if attempt.tried.len() < ATTEMPTS_MAX
             && let Some(nearest) = route.targets.iter().find(untried)
         {
+            if route.targets.len() == 1 {
+                return Decision::Go(nearest.clone());
+            }
             // Load alone never sends a request to a remote instance, which could answer from stale state.
             let near = |target: &&Target| {
                 target.round_trip <= nearest.round_trip + DETOUR_MAX && !route.remote.contains(&target.instance.number)

@@ -89,6 +89,11 @@ impl Attached for Plain {
         !self.0.join("unleased").exists()
     }
 
+    fn lease_end(&self) -> Option<Duration> {
+        let now = Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::Boottime)).unwrap();
+        Some(if self.is_leased() { now + Duration::from_millis(500) } else { Duration::ZERO })
+    }
+
     fn fenced(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.until("fenced", true))
     }

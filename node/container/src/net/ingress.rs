@@ -29,11 +29,7 @@ pub(crate) struct Ingress {
 impl Sandbox {
     /// A connection for the daemon. Without volumes its bytes never pass through the runner.
     pub(crate) async fn connect(self: &Arc<Self>, service: Option<&str>, port: u16) -> Result<OwnedFd> {
-        self.lease.held().await;
-        let mut stream = match service {
-            Some(name) => self.dial(self.index_of(name)?, port).await.map_err(|error| error.in_service(name))?,
-            None => self.dial_any(port).await?,
-        };
+        let mut stream = self.dial_leased(service, port).await?;
         if self.lease.can_lapse() {
             let (outer, inner) = self.pair().await.or_cannot("relay a connection")?;
             let (service, lease) = (std::mem::replace(&mut stream, outer), self.lease.clone());
@@ -50,6 +46,22 @@ impl Sandbox {
         let (outer, inner) = self.pair().await.or_cannot("relay a connection")?;
         self.pod.private.backlog.offer(inner, (name, port)).await;
         Ok(outer.into_std().or_cannot("pass on a connection")?.into())
+    }
+
+    /// The same without a relay. It also returns whether the caller must check the lease itself.
+    pub(crate) async fn connect_direct(self: &Arc<Self>, service: Option<&str>, port: u16) -> Result<(OwnedFd, bool)> {
+        if self.lease.end().is_none() || service.is_some_and(|it| self.pod.private.link(it).is_some()) {
+            return Ok((self.connect_or_call(service, port).await?, false));
+        }
+        Ok((self.dial_leased(service, port).await?.into_std().or_cannot("pass on a connection")?.into(), true))
+    }
+
+    async fn dial_leased(&self, service: Option<&str>, port: u16) -> Result<TcpStream> {
+        self.lease.held().await;
+        match service {
+            Some(name) => self.dial(self.index_of(name)?, port).await.map_err(|error| error.in_service(name)),
+            None => self.dial_any(port).await,
+        }
     }
 
     /// Connects directly, whatever the lease.

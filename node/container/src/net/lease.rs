@@ -8,11 +8,11 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use socket2::SockRef;
 use tokio::io::Interest;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::time::sleep;
 
 use super::meter::{Flow, Meter};
-use crate::Attached;
+use crate::{Attached, wire};
 
 const TICK: Duration = Duration::from_millis(50);
 
@@ -27,6 +27,25 @@ impl Lease {
 
     pub(crate) fn is_held(&self) -> bool {
         self.0.as_ref().is_none_or(|volumes| volumes.is_leased())
+    }
+
+    pub(crate) fn end(&self) -> Option<Duration> {
+        self.0.as_ref()?.lease_end()
+    }
+
+    /// Sends the end of the lease whenever it moves, until the writer is fenced.
+    pub(crate) async fn publish(&self, client: &UnixStream) -> io::Result<()> {
+        let Some(volumes) = &self.0 else { return Ok(()) };
+        let (mut fenced, mut told) = (volumes.fenced(), None);
+        while let Some(end) = volumes.lease_end() {
+            if told.replace(end) != Some(end) {
+                wire::send(client, &end, &[]).await?;
+            }
+            if tokio::time::timeout(TICK, &mut fenced).await.is_ok() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     pub(crate) async fn held(&self) {

@@ -123,11 +123,15 @@ impl Runner {
         spawn(&self.launcher, &self.dir, option)
     }
 
-    /// Whether it then exits successfully.
-    pub(crate) fn signal(&mut self, signal: Signal) -> bool {
+    pub(crate) fn send(&mut self, signal: Signal) {
         if self.process.try_wait().unwrap().is_none() {
             nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.process.id().cast_signed()), signal).unwrap();
         }
+    }
+
+    /// Whether it then exits successfully.
+    pub(crate) fn signal(&mut self, signal: Signal) -> bool {
+        self.send(signal);
         self.process.wait().unwrap().success()
     }
 

@@ -62,3 +62,31 @@ async fn traffic_passes_only_under_the_lease_and_fencing_removes_the_pod() {
     eventually("the pod is gone", async || runner.client.list().await.unwrap().is_empty()).await;
     assert_has(&fs::read_to_string(dir.join("events")).unwrap(), &["aborted\ndetached"]);
 }
+
+#[tokio::test]
+async fn a_direct_connection_obeys_the_lease_even_if_the_runner_hangs() {
+    let mut runner = Runner::new().await;
+    let (dir, pause) = (runner.dir.join("volumes/key"), Duration::from_secs(1));
+    runner.start(stateful(service("web", "exec nc -ll -p 80 -e cat"))).await;
+    let mut echo = bocage_container::Direct::new(runner.client.clone(), "p".into()).connect(None, 80).await.unwrap();
+
+    echo.write_u8(1).await.unwrap();
+    fs::write(dir.join("unleased"), "").unwrap();
+    tokio::time::sleep(pause).await;
+    assert!(timeout(pause, echo.read_u8()).await.is_err());
+    fs::remove_file(dir.join("unleased")).unwrap();
+    assert_eq!(echo.read_u8().await.unwrap(), 1);
+
+    runner.send(Signal::SIGSTOP);
+    tokio::time::sleep(pause).await;
+    let written = timeout(pause, echo.write_u8(2)).await;
+    runner.send(Signal::SIGCONT);
+    assert!(written.is_err());
+    echo.write_u8(3).await.unwrap();
+    assert_eq!(echo.read_u8().await.unwrap(), 3);
+
+    echo.write_u8(4).await.unwrap();
+    fs::write(dir.join("fenced"), "").unwrap();
+    eventually("the pod is gone", async || runner.client.list().await.unwrap().is_empty()).await;
+    assert!(echo.read_u8().await.is_err());
+}

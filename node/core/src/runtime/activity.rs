@@ -36,10 +36,13 @@ impl Activity {
 
     /// The output of `work`, or `None` if the request becomes idle first.
     pub async fn bound<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        let deadline = || *self.last() + self.timeout;
         let idle = async {
-            while deadline() > Instant::now() {
-                sleep_until(deadline()).await;
+            loop {
+                let last = *self.last();
+                sleep_until(last + self.timeout).await;
+                if *self.last() == last {
+                    return;
+                }
             }
         };
         tokio::select! {

@@ -42,6 +42,11 @@ pub trait Runtime: Send + Sync + 'static {
         request: http::Request<Body>,
         context: RequestContext,
     ) -> BoxFuture<'_, Result<http::Response<Body>, RunError>>;
+
+    /// How many of an instance's requests wait for a read or write of [`State`]. 0 if it does not run here.
+    fn waiting_for_state(&self, _instance: InstanceId) -> usize {
+        0
+    }
 }
 
 /// The answer of [`State`], some time.

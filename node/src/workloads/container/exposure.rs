@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use bocage_container::{Client, ErrorKind};
+use bocage_container::{Client, Direct, ErrorKind};
 use bocage_edge::{Upstream, problem, routes};
 use bocage_protocol::{
     cell::rollout::{Severity, Trouble},
@@ -47,6 +47,7 @@ pub(crate) struct Exposure {
 struct Dialler {
     runner: Client,
     pod: String,
+    direct: Direct,
     links: BTreeSet<String>,
     /// Whether each port accepted its last connection.
     accepted: Mutex<BTreeMap<Endpoint, bool>>,
@@ -61,7 +62,9 @@ impl Exposure {
         network: Network,
     ) -> Arc<Self> {
         let Network { routes, tcp, links, .. } = network;
-        let dialler = Arc::new(Dialler { runner, pod, links: links.into_keys().collect(), accepted: Mutex::default() });
+        let direct = Direct::new(runner.clone(), pod.clone());
+        let dialler =
+            Arc::new(Dialler { runner, pod, direct, links: links.into_keys().collect(), accepted: Mutex::default() });
         let ingress = ingress.map(|it| (Endpoint::new(Some(it.service), it.port), it.http2));
         let mut upstreams = BTreeMap::new();
         for target in routes.iter().map(target_of).chain(ingress.clone()) {
@@ -170,7 +173,10 @@ impl Exposure {
 impl Dialler {
     /// The runner follows a link to its app.
     async fn dial(&self, to: &Endpoint) -> io::Result<TcpStream> {
-        let result = self.runner.connect(&self.pod, to.service.as_deref(), to.port).await;
+        self.note(to, self.runner.connect(&self.pod, to.service.as_deref(), to.port).await)
+    }
+
+    fn note<S>(&self, to: &Endpoint, result: bocage_container::Result<S>) -> io::Result<S> {
         if result.as_ref().err().is_none_or(|it| matches!(it.kind, ErrorKind::Refused | ErrorKind::App)) {
             lock(&self.accepted).insert(to.clone(), result.is_ok());
         }
@@ -189,9 +195,9 @@ impl Dialler {
         let is_link = self.is_link(&to);
         let connect = move || {
             let (dialler, to) = (self.clone(), to.clone());
-            async move { dialler.dial(&to).await }.boxed()
+            async move { dialler.note(&to, dialler.direct.connect(to.service.as_deref(), to.port).await) }.boxed()
         };
-        if is_link { Upstream::unpooled(connect, http2) } else { Upstream::new(connect, http2) }
+        Upstream::over(connect, http2, !is_link)
     }
 }
 

@@ -180,6 +180,10 @@ impl Attached for Mounted {
         self.0.is_leased()
     }
 
+    fn lease_end(&self) -> Option<std::time::Duration> {
+        Some(self.0.lease_end())
+    }
+
     fn fenced(&self) -> BoxFuture<'_, ()> {
         self.0.fenced().boxed()
     }

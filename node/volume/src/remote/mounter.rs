@@ -187,7 +187,13 @@ impl Mounts {
 
     #[must_use]
     pub fn is_leased(&self) -> bool {
-        !self.state.closed.is_cancelled() && boot_time() < *lock(&self.state.lease_end)
+        boot_time() < self.lease_end()
+    }
+
+    /// On `CLOCK_BOOTTIME`.
+    #[must_use]
+    pub fn lease_end(&self) -> Duration {
+        if self.state.closed.is_cancelled() { Duration::ZERO } else { *lock(&self.state.lease_end) }
     }
 
     pub async fn fenced(&self) {

@@ -124,7 +124,8 @@ impl Session {
 
     async fn read(&mut self, queries: Vec<Query>) -> Result<Vec<Answer>, Refusal> {
         let (asked, seen) = (queries.len(), Some(self.seen.load(Relaxed)).filter(|index| *index > 0));
-        let Read { answered, age } = self.app.state.read(self.app.instance, self.app.generation, seen, queries).await?;
+        let read = self.app.state.read(self.app.instance, self.app.generation, seen, queries);
+        let Read { answered, age } = self.app.account.call_state(read).await?;
         self.rested.note(age);
         self.depend(answered.index);
         if answered.answers.len() != asked {
@@ -152,7 +153,8 @@ impl Session {
             Some(keyed) => keyed.lock().unwrap_or_else(PoisonError::into_inner).of(&writes)?,
             None => self.app.ops.take(),
         };
-        let applied = self.app.state.write(self.app.instance, self.app.generation, op, writes).await?;
+        let write = self.app.state.write(self.app.instance, self.app.generation, op, writes);
+        let applied = self.app.account.call_state(write).await?;
         if self.keyed.is_none() {
             self.app.ops.release(op);
         }
