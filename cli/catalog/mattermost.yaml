@@ -51,6 +51,7 @@ services:
   db:
     # A new major version needs a dump and restore.
     image: ${POSTGRES_IMAGE:-postgres:18.6}
+    command: postgres -c commit_delay=${BOCAGE_COMMIT_DELAY:-0}
     restart: always
     shm_size: 128m
     stop_grace_period: 1m

@@ -69,13 +69,13 @@ fn read_variables(Input { path, environment, .. }: &Input, variables: &mut Varia
     }
     let secrets: Environment =
         variables.secrets.keys().map(|it| (it.clone(), Late::Secret(it.clone()).placeholder())).collect();
-    let addresses = Environment::from(values::ADDRESSES.map(|(name, it)| (name.into(), it.placeholder())));
+    let built_in = Environment::from(values::BUILT_IN.map(|(name, it)| (name.into(), it.placeholder())));
     variables.unset.clear();
-    variables.values = [&addresses, environment, &secrets].into_iter().flat_map(Clone::clone).collect();
+    variables.values = [&built_in, environment, &secrets].into_iter().flat_map(Clone::clone).collect();
     let mut values = variables.read_files(&files, &at)?;
     values.extend(environment.clone());
     variables.conceal(&mut values, &at)?;
-    variables.values = addresses.into_iter().chain(values).chain(secrets).collect();
+    variables.values = built_in.into_iter().chain(values).chain(secrets).collect();
     Ok(())
 }
 

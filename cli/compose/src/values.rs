@@ -1,4 +1,4 @@
-//! Variables that the node resolves: `x-bocage.secrets`, `BOCAGE_URL` and `BOCAGE_HOST`. Here they are placeholders.
+//! Variables that the node resolves: `x-bocage.secrets` and those in [`BUILT_IN`]. Here they are placeholders.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,8 @@ use crate::{
     translate::Translator,
 };
 
-pub(crate) const ADDRESSES: [(&str, Late); 2] = [("BOCAGE_URL", Late::Url), ("BOCAGE_HOST", Late::Host)];
+pub(crate) const BUILT_IN: [(&str, Late); 3] =
+    [("BOCAGE_URL", Late::Url), ("BOCAGE_HOST", Late::Host), ("BOCAGE_COMMIT_DELAY", Late::CommitDelay)];
 
 /// How to make a secret that has no value yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +91,7 @@ impl Translator<'_> {
         let release = project.pending.release_command.iter_mut().flat_map(|it| &mut it.0);
         let texts = project.app.texts_mut().chain(release).chain(project.options.templates.values_mut());
         let words: BTreeSet<_> = texts.flat_map(|it| placeholders(it)).collect();
-        let all = self.variables.secrets.keys().cloned().map(Late::Secret).chain(ADDRESSES.map(|it| it.1));
+        let all = self.variables.secrets.keys().cloned().map(Late::Secret).chain(BUILT_IN.map(|it| it.1));
         project.options.values = all.filter(|it| words.contains(&it.placeholder())).collect();
         for (name, given) in self.variables.secrets.clone() {
             self.attempt(|it| it.late_secret(name, given));

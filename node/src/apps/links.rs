@@ -41,6 +41,11 @@ impl Host {
         }
     }
 
+    /// As last measured. `None` without a link.
+    pub(crate) fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        if node == self.apps.me { Some(Duration::ZERO) } else { self.mesh.round_trip(node) }
+    }
+
     /// Never ends.
     pub(crate) async fn keep_links(&self) {
         let mut linked = BTreeSet::new();

@@ -1,6 +1,6 @@
 //! Values that only the node knows. A release has placeholders for them, such as `{{bocage.secret.PASSWORD}}`.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,8 @@ pub enum Value {
     Host,
     /// One of the app's secrets. It is not also set as a variable.
     Secret(String),
+    /// The microseconds for which a database on a volume should gather commits before it syncs them.
+    CommitDelay,
 }
 
 impl Value {
@@ -29,11 +31,13 @@ impl Value {
             Self::Url => [Self::PREFIX, "url}}"].concat(),
             Self::Host => [Self::PREFIX, "host}}"].concat(),
             Self::Secret(name) => [Self::PREFIX, "secret.", name, "}}"].concat(),
+            Self::CommitDelay => [Self::PREFIX, "commit_delay}}"].concat(),
         }
     }
 
-    fn resolve(&self, secrets: &[(String, Vec<u8>)], url: &str) -> Result<String, Invalid> {
+    fn resolve(&self, secrets: &[(String, Vec<u8>)], url: &str, commit_delay: Duration) -> Result<String, Invalid> {
         match self {
+            Self::CommitDelay => Ok(commit_delay.as_micros().to_string()),
             Self::Url => Ok(url.trim_end_matches('/').into()),
             Self::Host => {
                 let authority = url.split_once("://").map_or(url, |(_, rest)| rest);
@@ -75,8 +79,14 @@ impl Options {
 
     /// Replaces the placeholders in `app`, which then holds secrets. `secrets` gains the templates, and loses those
     /// that were used and are not mounted.
-    pub fn resolve(&self, app: &mut App, secrets: &mut Vec<(String, Vec<u8>)>, url: &str) -> Result<(), Invalid> {
-        let values = self.values.iter().map(|it| Ok((it.placeholder(), it.resolve(secrets, url)?)));
+    pub fn resolve(
+        &self,
+        app: &mut App,
+        secrets: &mut Vec<(String, Vec<u8>)>,
+        url: &str,
+        commit_delay: Duration,
+    ) -> Result<(), Invalid> {
+        let values = self.values.iter().map(|it| Ok((it.placeholder(), it.resolve(secrets, url, commit_delay)?)));
         let values = values.collect::<Result<_, Invalid>>()?;
         let (mut templates, mut room) = (self.templates.clone(), APP_BYTES_MAX);
         for text in app.texts_mut().chain(templates.values_mut()) {
@@ -121,7 +131,7 @@ mod tests {
         let service = Service { command: Some(vec![text.into()]), ..Service::default() };
         let mut app = App { services: vec![service], ..App::default() };
         let mut secrets = vec![("P".into(), password.into()), ("other".into(), Vec::new())];
-        options.resolve(&mut app, &mut secrets, "http://a.example:8080/")?;
+        options.resolve(&mut app, &mut secrets, "http://a.example:8080/", Duration::ZERO)?;
         let word = app.services[0].arguments(None).remove(0);
         assert_eq!(secrets.last().unwrap().1, word.as_bytes());
         Ok((word, secrets.into_iter().map(|it| it.0).collect()))

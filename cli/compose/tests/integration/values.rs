@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use bocage_workload::Value;
 
 use crate::{deployed, env, fails, load, load_over, warns, web};
@@ -15,10 +17,19 @@ fn secrets_and_the_url_reach_the_service_but_not_the_release() {
     assert_eq!(project.generated.keys().collect::<Vec<_>>(), ["P"]);
     let mut secrets = Vec::from_iter(project.secrets.clone());
     secrets.push(("P".into(), "made".into()));
-    project.options.resolve(&mut project.app, &mut secrets, "https://a.test").unwrap();
+    project.options.resolve(&mut project.app, &mut secrets, "https://a.test", Duration::ZERO).unwrap();
     assert_eq!(env(&project.app.services[0]), ["DB=pg://hunter 2@db", "K=hunter 2", "P=made", "SITE=https://a.test/a"]);
     assert_eq!(project.app.services[0].arguments(None), ["run", "--key", "hunter 2"]);
     assert_eq!(secrets, [("config.c".into(), "hunter 2 at a.test".into()), ("secret.s".into(), "made".into())]);
+}
+
+#[test]
+fn the_node_sets_the_commit_delay_unless_the_tenant_does() {
+    for (dotenv, expected) in [("", "4000"), ("BOCAGE_COMMIT_DELAY=7", "7")] {
+        let mut project = load(web("command: db ${BOCAGE_COMMIT_DELAY:-0}"), &[(".env", dotenv)]).unwrap();
+        project.options.resolve(&mut project.app, &mut Vec::new(), "", Duration::from_millis(4)).unwrap();
+        assert_eq!(project.app.services[0].arguments(None), ["db", expected]);
+    }
 }
 
 #[test]

@@ -16,6 +16,8 @@ async fn two_releases_serve_side_by_side_and_are_adopted() {
     }
     runner.expect_log("old", "10.89.0.1").await;
     assert_eq!(runner.client.connect("old", None, 81).await.unwrap_err().kind, ErrorKind::Refused);
+    let named = runner.client.report_named("ol").await.unwrap();
+    assert!(named.iter().map(|it| &it.status.pod).eq(["old"]));
     runner.client.stop("old").await.unwrap();
     assert_eq!(runner.client.connect("old", None, 80).await.unwrap_err().kind, ErrorKind::NotFound);
     let [pod] = &runner.client.list().await.unwrap()[..] else { panic!("one pod is left") };

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use bocage_container::{Client, Launch, PodSpec, has_bucket};
+use bocage_container::{Client, Launch, PodSpec, PodStatus, has_bucket};
 use bocage_protocol::{
     app::{Controller as _, failure, release_command::ReleaseCommand},
     cell::{
@@ -113,7 +113,8 @@ impl Release {
             volumes: app.policy.has_volumes().then(|| VolumeKey::of_lease(app, number).encode()),
         };
         let url = origins.url(app, edge);
-        let mut spec = values::resolve(launch, options, &url).map_err(|invalid| Failed::app(invalid.0))?;
+        let delay = values::commit_delay(app.voters().map(|node| containers.host.round_trip(node)));
+        let mut spec = values::resolve(launch, options, &url, delay).map_err(|invalid| Failed::app(invalid.0))?;
         spec.has_served = has_served;
         spec.links = links(&start.env);
         if label.serves_http() || label.url_owner().is_some() {
@@ -218,10 +219,16 @@ fn has_served(app: &Description, start: &Start) -> bool {
     rollout.phase == Phase::Healthy || rollout.cause().is_some() || repeats_workload
 }
 
+/// The pods of an app's instances, found by their [`pod_name`].
+pub(super) async fn pods_of(pods: &Client, cell: CellId) -> bocage_container::Result<Vec<(PodStatus, Label)>> {
+    let named = pods.report_named(&format!("{cell}-")).await?.into_iter();
+    Ok(named.filter_map(|it| Label::of(&it.status).map(|label| (it.status, label))).collect())
+}
+
 /// Lets the pods of an app's leases before `number` stop in order. The next attachment would fence them.
 pub(super) async fn stop_predecessors(pods: &Client, cell: CellId, number: u64) -> bocage_container::Result<()> {
-    for pod in pods.list().await? {
-        if Label::of(&pod).is_some_and(|it| it.cell == cell && it.number < number) {
+    for (pod, label) in pods_of(pods, cell).await? {
+        if label.number < number {
             pods.stop(&pod.pod).await?;
         }
     }

@@ -40,7 +40,7 @@ use tokio::{
 
 use self::{
     census::Census,
-    launch::{Release, pod_name},
+    launch::{Release, pod_name, pods_of},
     origin::Origins,
     pod::{Label, Pod, Retiring},
     volumes::Volumes,
@@ -213,10 +213,8 @@ impl Containers {
             return Ok(());
         }
         let runner = self.runner()?;
-        for pod in runner.pods.list().await? {
-            if Label::of(&pod).is_some_and(|label| label.instance().cell == cell) {
-                runner.pods.kill(&pod.pod).await?;
-            }
+        for (pod, _) in pods_of(&runner.pods, cell).await? {
+            runner.pods.kill(&pod.pod).await?;
         }
         if has_volumes {
             runner.volumes.destroy(cell).await?;
@@ -227,9 +225,8 @@ impl Containers {
     /// An instance's pods, and whether each is ready.
     async fn pods(&self, instance: InstanceId) -> Vec<(String, Label, bool)> {
         let Some(runner) = &self.runner else { return Vec::new() };
-        let all = runner.pods.list().await.unwrap_or_default().into_iter();
-        all.filter_map(|pod| Label::of(&pod).filter(|it| it.instance() == instance).map(|it| (pod.pod, it, pod.ready)))
-            .collect()
+        let all = pods_of(&runner.pods, instance.cell).await.unwrap_or_default().into_iter();
+        all.filter(|(_, it)| it.instance() == instance).map(|(pod, it)| (pod.pod, it, pod.ready)).collect()
     }
 
     /// Stops pods whose leases ended while the daemon was down.

@@ -71,7 +71,7 @@ impl Rescue {
             ..Launch::default()
         };
         let url = containers.origins.url(&app, options.edge.as_ref());
-        let spec = values::resolve(launch, options, &url).map_err(|invalid| unavailable(&invalid.0))?;
+        let spec = values::resolve(launch, options, &url, Duration::ZERO).map_err(|invalid| unavailable(&invalid.0))?;
         Ok(Self { spec, exec, app })
     }
 }

@@ -1,16 +1,28 @@
 //! Chooses the secrets that a pod gets, and replaces the placeholders in its settings.
 
+use std::time::Duration;
+
 use bocage_container::{Launch, PodSpec};
 use bocage_protocol::{capacity::Capabilities, cell::Description};
 use bocage_workload::{App, Invalid, Mount, MountSource, Options, Value};
 
-pub(super) fn resolve(mut launch: Launch, options: Options, url: &str) -> Result<PodSpec, Invalid> {
+/// Bounds the effect of one slow ping on `BOCAGE_COMMIT_DELAY`, which lasts as long as the pod.
+const COMMIT_DELAY_MAX: Duration = Duration::from_millis(10);
+
+pub(super) fn resolve(mut launch: Launch, options: Options, url: &str, delay: Duration) -> Result<PodSpec, Invalid> {
     let used = launch.secrets.iter().filter(|it| has_placeholder(&options, &it.0));
     let redacted = used.map(|it| String::from_utf8_lossy(&it.1).into_owned()).collect();
-    options.resolve(&mut launch.app, &mut launch.secrets, url)?;
+    options.resolve(&mut launch.app, &mut launch.secrets, url, delay)?;
     let mut spec = PodSpec::from(launch);
     (spec.options, spec.redacted) = (options, redacted);
     Ok(spec)
+}
+
+/// A fifth of the round trip to a quorum of the voters, or zero if that is unknown.
+pub(super) fn commit_delay(round_trips: impl Iterator<Item = Option<Duration>>) -> Duration {
+    let mut all: Vec<_> = round_trips.collect();
+    all.sort_unstable_by_key(|it| it.unwrap_or(Duration::MAX));
+    COMMIT_DELAY_MAX.min(all.get(all.len() / 2).copied().flatten().unwrap_or_default() / 5)
 }
 
 /// The secrets that have a placeholder, but no value.
@@ -55,4 +67,23 @@ pub(super) fn is_binary(value: &[u8]) -> bool {
 fn is_mounted(app: &App, secret: &str) -> bool {
     let mut mounts = app.services.iter().flat_map(|service| &service.mounts);
     mounts.any(|mount| matches!(&mount.source, MountSource::Secret(name) if name == secret))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_commit_delay_follows_the_nearest_quorum() {
+        for (round_trips_ms, expected_ms) in [
+            (&[Some(0)][..], 0),
+            (&[Some(40), Some(0), Some(20)], 4),
+            (&[Some(40), Some(0), None], 8),
+            (&[None, Some(0), None], 0),
+            (&[Some(900), Some(0), Some(900)], 10),
+        ] {
+            let round_trips = round_trips_ms.iter().map(|it| it.map(Duration::from_millis));
+            assert_eq!(commit_delay(round_trips).as_millis(), expected_ms, "{round_trips_ms:?}");
+        }
+    }
 }
