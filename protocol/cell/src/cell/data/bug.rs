@@ -20,6 +20,10 @@ pub enum DataBug {
     DiscardedSide,
     /// A follower takes any timestamp on its leader's word.
     UnconfirmedLeap,
+    /// A copy that a snapshot replaces is not compared with the other voters' history.
+    ForgottenCopy,
+    /// The vote of a proven forker counts.
+    ForkersVote,
     /// A recovery ranks survivors by the cell's log alone.
     RecoveryByLog,
     /// A planned move replaces a healthy voter although another one is lost.

@@ -232,7 +232,8 @@ impl Replica {
         let is_dispensable = others.len() + usize::from(self.votes()) >= 2
             && others.iter().all(|(_, node)| self.missing.is_linked(*node));
         // Its vote counts no more than its candidacy, because it could elect both others in one term.
-        (is_dispensable && (wants_vote || letter::answers_for_vote(message) || letter::is_of_a_leader(message)))
+        let votes = letter::answers_for_vote(message) && !crate::cell::data::DataBug::ForkersVote.is_planted();
+        (is_dispensable && (wants_vote || votes || letter::is_of_a_leader(message)))
             || others.iter().any(|(id, _)| self.is_split_from(*id))
     }
 

@@ -5,7 +5,7 @@ use bocage_base::id::{NodeId, ReplicaId};
 use bocage_membership::attestation::{Attestation, Attested};
 
 use super::{Note, Replica};
-use crate::cell::State;
+use crate::cell::{State, data::DataBug};
 
 /// The rounds in which a replaced copy is shown to the other voters.
 const ROUNDS_MAX: u32 = 5;
@@ -26,6 +26,7 @@ impl Replica {
         if !self.conflicts().is_empty() {
             self.give_up_side();
         } else if self.audit.replaced.is_none()
+            && !DataBug::ForgottenCopy.is_planted()
             && let Some((point, state)) = self.attestation(self.audited_index()).zip(self.state.take())
         {
             self.audit.replaced =

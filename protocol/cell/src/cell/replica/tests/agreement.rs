@@ -26,8 +26,11 @@ fn stormy(seed: u64) -> World {
         let at = Duration::from_millis(800 + storm * 600 + world.rng.below(400));
         let site = world.rng.index(3).unwrap();
         let down = Duration::from_millis(20 + world.rng.below(700));
-        world.crash_at(at, site);
-        world.restart_at(at + down, site);
+        // A write that was acknowledged before it was durable is lost only if a quorum crashes together.
+        for site in [site, (site + 1) % 3].into_iter().take(if storm % 3 == 2 { 2 } else { 1 }) {
+            world.crash_at(at, site);
+            world.restart_at(at + down, site);
+        }
     }
     for _ in 0..10 {
         world.run(Duration::from_millis(600));

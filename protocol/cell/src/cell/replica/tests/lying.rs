@@ -331,6 +331,26 @@ fn each_missing_protection_is_caught() {
         let _planted = PlantedDataBug::new(Some(bug));
         assert!((0..5).any(|seed| run(seed, lie) == Err(violation)), "{bug:?}");
     }
+    // Few seeds need this protection.
+    let _planted = PlantedDataBug::new(Some(DataBug::ForgottenCopy));
+    assert_eq!(run(82, Lie::OldDisk), Err("the liar is not named"));
+}
+
+#[test]
+#[cfg(any(debug_assertions, feature = "planted"))]
+fn a_proven_forker_still_acknowledges_entries_but_elects_nobody() {
+    let mut story = Story::new(1);
+    let (node, from, honest) = (story.world.sites[story.liar].host.node(), story.id(story.liar).0, story.honest[0]);
+    story.tell(Lie::Fork);
+    let (append, acknowledgement, vote) = (3, 4, 6);
+    let drops = |world: &World, kind| {
+        let replica = world.sites[honest].replica.as_ref();
+        replica.is_some_and(|it| it.shuns(node, &RaftMessage { kind, from, ..RaftMessage::default() }))
+    };
+    story.world.run_until(50 * SECOND, |world| drops(world, append) && !drops(world, acknowledgement)).unwrap();
+    assert!(drops(&story.world, vote));
+    let _planted = PlantedDataBug::new(Some(DataBug::ForkersVote));
+    assert!(!drops(&story.world, vote));
 }
 
 #[test]
