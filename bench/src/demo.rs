@@ -40,6 +40,8 @@ impl Asker {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Said {
     pub(crate) nodes: Vec<Node>,
+    /// Empty in a bare demo.
+    #[serde(default)]
     pub(crate) app: App,
 }
 
@@ -49,6 +51,8 @@ pub(crate) struct Node {
     pub(crate) operator: String,
     pub(crate) site: String,
     pub(crate) pid: u32,
+    pub(crate) runner_pid: Option<u32>,
+    pub(crate) volumes_pid: Option<u32>,
     pub(crate) node_id: String,
     pub(crate) control: String,
     pub(crate) edge: String,
@@ -57,7 +61,7 @@ pub(crate) struct Node {
     pub(crate) dir: PathBuf,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct App {
     pub(crate) host: String,
 }
@@ -90,14 +94,20 @@ impl Bocage {
 
     /// The same, all of whose nodes find this in their environment.
     pub(crate) fn demo_in(&self, flags: &[&str], variable: Option<(&str, &str)>) -> anyhow::Result<Demo> {
+        let mut command = Command::new(&self.path);
+        command.envs(variable);
+        self.demo_by(command, flags)
+    }
+
+    /// A demo that `bocage` starts: this binary, or a wrapper around it.
+    pub(crate) fn demo_by(&self, bocage: Command, flags: &[&str]) -> anyhow::Result<Demo> {
         let home = tempfile::tempdir()?;
         let began = Instant::now();
         let dir = home.path().join("demo");
         let dir = dir.to_string_lossy();
         let args = [&["demo", "--detach", "--dir", &dir][..], flags].concat();
-        let mut command = command(&self.path, home.path(), &args);
-        command.envs(variable);
-        let said = finish(command, &args)?;
+        let mut said = finish(typed(bocage, home.path(), &args), &args)?;
+        said.as_object_mut().context("the demo's document")?.retain(|_, value| !value.is_null());
         let took = began.elapsed();
         let said = serde_json::from_value(said).context("the demo's document")?;
         Ok(Demo { binary: self.path.clone(), home, said, took })

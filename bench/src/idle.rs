@@ -1,11 +1,11 @@
 //! What a daemon of the demo costs when nobody asks it: resident memory and CPU, 60 s after the app served 1,000 requests.
-use std::time::Duration;
+use std::{process::Command, time::Duration};
 
 use crate::{
     client::Client,
     demo::Bocage,
-    process::{cpu_s, resident_kib},
-    table::Figure,
+    process::{cpu_s, output, resident_kib},
+    table::{Figure, count},
 };
 
 /// MiB resident, as promised.
@@ -45,5 +45,12 @@ pub(crate) async fn measure(bocage: &Bocage) -> anyhow::Result<Vec<Figure>> {
     Ok(vec![
         Figure::worst("a daemon at rest: resident", "MiB", RESIDENT_AT_MOST, resident),
         Figure::worst("a daemon at rest: of a core", "%", CPU_AT_MOST, cpu),
+        Figure::told("the binary, stripped", "MB", vec![stripped_mb(bocage)?]),
     ])
+}
+
+fn stripped_mb(bocage: &Bocage) -> anyhow::Result<f64> {
+    let copy = tempfile::NamedTempFile::new()?.into_temp_path();
+    output(Command::new("strip").arg("-o").arg(&copy).arg(bocage.path()))?;
+    Ok(count(copy.metadata()?.len().try_into()?) / 1e6)
 }

@@ -1,6 +1,7 @@
 //! Daemons on machines of their own, as far as they can tell: network namespaces with emulated links (`bocage-links`), so that they
 //! can be cut apart. Whoever measures with them types verbs at any of them.
 use std::{
+    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -11,7 +12,10 @@ use bocage_processes::{Mesh, Seat};
 use bocage_protocol::resources::Site;
 use serde_json::Value;
 
-use crate::demo::{Bocage, typed};
+use crate::{
+    demo::{Bocage, typed},
+    process::output,
+};
 
 /// What must come about before anything is measured does so within this.
 const PATIENCE: Duration = Duration::from_mins(3);
@@ -85,6 +89,15 @@ impl<'a> Machines<'a> {
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "bocage {}: {said}", words.join(" "));
         Ok(serde_json::from_slice(&output.stdout)?)
+    }
+
+    /// Runs a command in an app's container, and returns its output.
+    pub(crate) fn exec(&self, app: &str, words: &[&str]) -> anyhow::Result<String> {
+        output(self.verb(Command::new(self.bocage.path()), 0, &["exec", app]).arg("--").args(words))
+    }
+
+    pub(crate) fn home(&self) -> &Path {
+        self.home.path()
     }
 
     /// Runs a verb beside all hosts, which takes less time, and says how it ended.

@@ -27,16 +27,20 @@ mod join;
 mod serf;
 mod flood;
 mod h2load;
+mod images;
 mod peers;
+mod wan;
+mod growth;
 mod overload;
 mod table;
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{fmt::Display, path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use demo::Bocage;
 use flood::hostile::Kind;
+use serde::Serialize;
 use table::Figure;
 
 #[derive(Debug, Parser)]
@@ -45,7 +49,7 @@ struct Args {
     /// The binary to measure [default: bocage beside this one]
     #[arg(long, global = true, value_name = "FILE")]
     bocage: Option<PathBuf>,
-    /// How often each is run [default: 20, or 3 for peers]
+    /// How often each is run [default: 20, or 3 for peers and wan]
     #[arg(long, global = true, value_name = "N")]
     runs: Option<usize>,
     /// One JSON document instead of Markdown
@@ -67,7 +71,7 @@ enum What {
     Restart,
     /// A component that no node has seen, to its first 200
     Deploy,
-    /// Memory and CPU 60 s after 1,000 requests
+    /// Memory and CPU 60 s after 1,000 requests, and the binary's stripped size
     Idle,
     /// Latency of the guestbook beside two looping guests on its node
     Neighbours,
@@ -114,8 +118,12 @@ enum What {
         #[arg(long, default_value = "serf", value_name = "FILE")]
         serf: PathBuf,
     },
-    /// CPU, throughput and latency beside wasmtime, nginx, etcd, Caddy and Garage, as far as they are on the PATH
+    /// CPU, throughput and latency beside wasmtime, nginx, Traefik, etcd, Caddy and Garage, if they are on the PATH
     Peers(peers::Options),
+    /// Private connections, volumes, pgbench and S3 on three nodes with delayed, limited links; needs root
+    Wan(wan::Options),
+    /// Check that cost grows no faster than the containers, parked apps or files
+    Growth(growth::Args),
     /// Offer an app many times the writes that it can serve, and check that its cell keeps its quorum
     Overload {
         /// Length of the overload
@@ -152,7 +160,7 @@ enum What {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
-    let runs = args.runs.unwrap_or(if matches!(args.what, What::Peers(_)) { 3 } else { 20 });
+    let runs = args.runs.unwrap_or(if matches!(args.what, What::Peers(_) | What::Wan(_)) { 3 } else { 20 });
     if let What::Hostile { kind, seconds, target, traitor } = &args.what {
         println!("{}", flood::attack(*kind, *seconds, target, traitor).await?);
         return Ok(ExitCode::SUCCESS);
@@ -167,8 +175,14 @@ async fn main() -> anyhow::Result<ExitCode> {
     .context("build it first: cargo build --release")?;
     if let What::Peers(options) = &args.what {
         let report = peers::measure(&bocage, options, runs).await?;
-        println!("{}", if args.json { serde_json::to_string_pretty(&report)? } else { report.to_string() });
-        return Ok(ExitCode::from(u8::from(report.misses_a_target())));
+        return show(&report, report.misses_a_target(), args.json);
+    }
+    if let What::Wan(options) = &args.what {
+        let report = wan::measure(&bocage, options, runs)?;
+        return show(&report, report.misses_a_target(), args.json);
+    }
+    if let What::Growth(options) = &args.what {
+        return growth::run(&bocage, options, args.json).await;
     }
     let mut figures: Vec<Figure> = Vec::new();
     if let What::Overload { seconds } = args.what {
@@ -219,6 +233,11 @@ async fn main() -> anyhow::Result<ExitCode> {
         figures.extend(flood::measure(&bocage, seconds, kind).await?);
     }
     say(&figures, args.json)
+}
+
+fn show(report: &(impl Serialize + Display), misses_a_target: bool, json: bool) -> anyhow::Result<ExitCode> {
+    println!("{}", if json { serde_json::to_string_pretty(report)? } else { report.to_string() });
+    Ok(ExitCode::from(u8::from(misses_a_target)))
 }
 
 fn say(figures: &[Figure], json: bool) -> anyhow::Result<ExitCode> {

@@ -1,4 +1,6 @@
 //! What a daemon uses, as the kernel and the daemon itself tell.
+use std::process::Command;
+
 use anyhow::Context as _;
 
 use crate::{client::Client, demo::Node};
@@ -25,6 +27,23 @@ pub(crate) fn process_cpu_s(pid: u32) -> anyhow::Result<f64> {
     Ok((field(14)? + field(15)?) / TICKS_A_SECOND)
 }
 
+/// These processes and their direct children.
+pub(crate) fn with_children(parents: &[u32]) -> anyhow::Result<Vec<u32>> {
+    let parent = |pid: u32| {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
+    };
+    let all = std::fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    Ok(all.filter(|pid| parents.contains(pid) || parent(*pid).is_some_and(|it| parents.contains(&it))).collect())
+}
+
+/// The standard output of a command that must succeed.
+pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
+    let output = command.output().with_context(|| format!("cannot run {}", command.get_program().display()))?;
+    anyhow::ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
+
 /// Frames sent to other nodes so far.
 pub(crate) async fn frames_out(node: &Node) -> anyhow::Result<f64> {
     metric(node, "bocage_frames_out").await
@@ -32,7 +51,11 @@ pub(crate) async fn frames_out(node: &Node) -> anyhow::Result<f64> {
 
 /// The sum of a metric over its labels.
 pub(crate) async fn metric(node: &Node, name: &str) -> anyhow::Result<f64> {
-    let answer = Client::new(&node.control, &node.control).get("/metrics").await?;
+    metric_at(&node.control, name).await
+}
+
+pub(crate) async fn metric_at(address: &str, name: &str) -> anyhow::Result<f64> {
+    let answer = Client::new(address, address).get("/metrics").await?;
     anyhow::ensure!(answer.status().is_success(), "/metrics: {}", answer.status());
     let text = std::str::from_utf8(answer.body())?;
     let lines = text.lines().filter(|line| line.starts_with(name));

@@ -1,35 +1,11 @@
-//! A bucket beside Garage, each with three copies and fsync.
-use anyhow::Context as _;
-use http::Method;
-
+//! Three Garage nodes, with three copies and fsync like a bucket.
 use super::{
-    Case, Load,
     s3::{BUCKET, Key, REGION, Transfers},
     servers::{Servers, free_address, retry},
 };
-use crate::demo::Demo;
 
-const CLIENTS: usize = 8;
-
-pub(super) async fn cases(demo: &Demo, servers: &mut Servers) -> anyhow::Result<Vec<Case>> {
-    let key: Key = serde_json::from_value(demo.run(&["bucket", "create", BUCKET])?)?;
-    let status = demo.run(&["status", BUCKET])?;
-    let ours = (demo.node(status["instances"][0]["node_id"].as_str().context("no gateway runs")?)?.edge, key);
-    let theirs = if servers.has("garage") { Some(garage(servers).await?) } else { None };
-    let mut cases = Vec::new();
-    for (size, bytes) in [("4 KiB", 4 << 10), ("1 MiB", 1 << 20)] {
-        for (method, body_bytes) in [(Method::PUT, 0), (Method::GET, bytes)] {
-            let load = |(address, key)| Load::S3(Transfers { address, key, method: method.clone(), bytes });
-            let (ours, theirs) = (load(ours.clone()), theirs.clone().map(load));
-            let name = format!("S3 {method} of {size}, {CLIENTS} clients");
-            cases.push(Case { name, clients: CLIENTS, body_bytes, target: None, ours, peer: "Garage", theirs });
-        }
-    }
-    Ok(cases)
-}
-
-/// Returns the first node's S3 address, and a key.
-async fn garage(servers: &mut Servers) -> anyhow::Result<(String, Key)> {
+/// Returns writes to the first node.
+pub(super) async fn garage(bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
     let secret = blake3::hash(&getrandom::u64()?.to_be_bytes()).to_string();
     let endpoints = [free_address()?, free_address()?, free_address()?];
     for (node, endpoint) in endpoints.iter().enumerate() {
@@ -53,5 +29,5 @@ async fn garage(servers: &mut Servers) -> anyhow::Result<(String, Key)> {
     admin(&format!("bucket create {BUCKET}")).await?;
     admin(&format!("key import --yes {id} {secret}")).await?;
     admin(&format!("bucket allow --read --write {BUCKET} --key {id}")).await?;
-    Ok((endpoints[0].clone(), Key { access_key_id: id, secret_access_key: secret }))
+    Ok(Transfers::writes(&endpoints[0], Key { access_key_id: id, secret_access_key: secret }, bytes))
 }

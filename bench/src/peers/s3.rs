@@ -10,36 +10,46 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{client::Client, h2load::Responses};
 
-pub(super) const BUCKET: &str = "bench";
+pub(crate) const S3_CLIENTS: usize = 8;
+pub(crate) const BUCKET: &str = "bench";
 pub(super) const REGION: &str = "us-east-1";
 
 #[derive(Clone, Deserialize)]
-pub(super) struct Key {
+pub(crate) struct Key {
     pub(super) access_key_id: String,
     pub(super) secret_access_key: String,
 }
 
 /// Each client overwrites or reads an object of its own.
-#[derive(Clone)]
-pub(super) struct Transfers {
-    pub(super) address: String,
-    pub(super) key: Key,
-    pub(super) method: Method,
-    pub(super) bytes: usize,
+pub(crate) struct Transfers {
+    address: String,
+    key: Key,
+    method: Method,
+    bytes: usize,
 }
 
 impl Transfers {
-    pub(super) async fn run(&self, clients: usize, seconds: u32) -> anyhow::Result<Responses> {
+    pub(crate) fn writes(address: &str, key: Key, bytes: usize) -> Self {
+        Self { address: address.into(), key, method: Method::PUT, bytes }
+    }
+
+    /// Writes the objects first.
+    pub(crate) async fn into_reads(self) -> anyhow::Result<Self> {
+        self.run(S3_CLIENTS, 1).await?.successes(0)?;
+        Ok(Self { method: Method::GET, ..self })
+    }
+
+    pub(crate) async fn run(&self, clients: usize, seconds: u32) -> anyhow::Result<Responses> {
         let end = Instant::now() + Duration::from_secs(seconds.into());
         let each = futures::future::try_join_all((0..clients).map(|number| self.client(number, end))).await?;
         let body_bytes = each.iter().map(|it| it.body_bytes).sum();
-        Ok(Responses { all: each.into_iter().flat_map(|it| it.all).collect(), body_bytes })
+        Ok(Responses { all: each.into_iter().flat_map(|it| it.all).collect(), body_bytes, errors: 0 })
     }
 
     async fn client(&self, number: usize, end: Instant) -> anyhow::Result<Responses> {
         let (mut client, target) = (Client::new(&self.address, &self.address), self.presign(number));
         let mut noise = blake3::Hasher::new().update(&getrandom::u64()?.to_be_bytes()).finalize_xof();
-        let mut responses = Responses { all: Vec::new(), body_bytes: 0 };
+        let mut responses = Responses::default();
         while Instant::now() < end {
             let mut body = vec![0; if self.method == Method::PUT { self.bytes } else { 0 }];
             noise.fill(&mut body);

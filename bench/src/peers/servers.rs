@@ -7,26 +7,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+
+use crate::process::output;
 
 const START_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Servers {
     directory: tempfile::TempDir,
     running: Vec<Child>,
-    pub(super) missing: Vec<&'static str>,
+    /// How many of the first are left out of `pids`.
+    excluded: usize,
 }
 
 impl Servers {
     pub(super) fn new() -> anyhow::Result<Self> {
-        Ok(Self { directory: tempfile::tempdir()?, running: Vec::new(), missing: Vec::new() })
-    }
-
-    /// Notes the program if it is missing.
-    pub(super) fn has(&mut self, program: &'static str) -> bool {
-        let is_found = find(program).is_some();
-        self.missing.extend((!is_found).then_some(program));
-        is_found
+        Ok(Self { directory: tempfile::tempdir()?, running: Vec::new(), excluded: 0 })
     }
 
     pub(super) fn write(&self, name: &str, content: impl AsRef<[u8]>) -> anyhow::Result<PathBuf> {
@@ -44,13 +40,15 @@ impl Servers {
     }
 
     pub(super) fn run(&self, line: &str) -> anyhow::Result<String> {
-        let output = self.command(line)?.output()?;
-        ensure!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        Ok(String::from_utf8(output.stdout)?)
+        output(&mut self.command(line)?)
+    }
+
+    pub(super) fn exclude_running(&mut self) {
+        self.excluded = self.running.len();
     }
 
     pub(super) fn pids(&self) -> Vec<u32> {
-        self.running.iter().map(Child::id).collect()
+        self.running[self.excluded..].iter().map(Child::id).collect()
     }
 
     /// The line is split at spaces, so its paths must be relative.
@@ -76,7 +74,7 @@ impl Drop for Servers {
     }
 }
 
-fn find(program: &str) -> Option<PathBuf> {
+pub(super) fn find(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     // Debian puts nginx where only root's PATH looks.
     env::split_paths(&path).chain([Path::new("/usr/sbin").into()]).map(|it| it.join(program)).find(|it| it.is_file())

@@ -1,71 +1,39 @@
-//! Components beside `wasmtime serve`, and static files beside nginx and Caddy.
-use anyhow::{Context as _, ensure};
+//! The HTTP peers. None writes an access log. A returned string is the server's address.
+use serde_json::json;
 
 use super::{
-    Case, Load, http1,
-    servers::{Servers, free_address, retry},
+    HELLO,
+    cases::{FILE_BYTES, PAGE_BYTES, WEB_CLIENTS},
+    load::Load,
+    servers::{Servers, free_address},
 };
-use crate::{demo::Demo, h2load::H2load};
 
-const HELLO: &[u8] = include_bytes!("../../../examples/fixtures/hello/hello.wasm");
-const PAGE: &[u8] = &[b'x'; 4 << 10];
-const CLIENTS: usize = 32;
-
-pub(super) async fn components(demo: &Demo, servers: &mut Servers) -> anyhow::Result<Vec<Case>> {
-    let app = demo.deploy_component("hello", HELLO, "")?;
-    let other = demo.said.nodes.iter().find(|node| node.pid != app.node.pid).context("the demo has one node")?;
-    let (mut direct, mut proxied) = (None, None);
-    if servers.has("wasmtime") {
-        let address = free_address()?;
-        servers.write("hello.wasm", HELLO)?;
-        servers.start(&format!("wasmtime serve -S cli --addr {address} hello.wasm"), &address).await?;
-        direct = Some(http1(&address, "localhost", "/"));
-        let upstream = format!("upstream app {{ server {address}; keepalive {CLIENTS}; }}");
-        let proxy = "proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection '';";
-        proxied = nginx(servers, &upstream, proxy).await?;
-    }
-    Ok(vec![
-        case("hello, local instance", 6, 0.5, http1(&app.node.edge, &app.host, "/"), "wasmtime serve", direct),
-        case(
-            "hello, through another node",
-            6,
-            0.8,
-            http1(&other.edge, &app.host, "/"),
-            "nginx + wasmtime serve",
-            proxied,
-        ),
-    ])
+pub(super) async fn wasmtime(servers: &mut Servers) -> anyhow::Result<String> {
+    let address = free_address()?;
+    servers.write("hello.wasm", HELLO)?;
+    servers.start(&format!("wasmtime serve -S cli --addr {address} hello.wasm"), &address).await?;
+    Ok(address)
 }
 
-pub(super) async fn sites(demo: &Demo, servers: &mut Servers) -> anyhow::Result<Vec<Case>> {
-    std::fs::create_dir_all(demo.home().join("public"))?;
-    std::fs::write(demo.home().join("public/index.html"), PAGE)?;
-    servers.write("index.html", PAGE)?;
-    let app = demo.deploy("site", "site.path = 'public'")?;
-    let (plain, secure) = (http1(&app.node.edge, &app.host, "/"), https(&app.node.edge_tls, &app.host).await?);
-    Ok(vec![
-        case("4 KiB file", PAGE.len(), 1.5, plain, "nginx", nginx(servers, "", "root .;").await?),
-        case("4 KiB file over HTTPS", PAGE.len(), 1.0, secure, "Caddy", caddy(servers).await?),
-    ])
+/// The container's counterpart behind a proxy. Its CPU does not count either.
+pub(super) async fn app(servers: &mut Servers) -> anyhow::Result<String> {
+    let address = nginx_file(PAGE_BYTES, servers).await?;
+    servers.exclude_running();
+    Ok(address)
 }
 
-fn case(name: &str, body_bytes: usize, target: f64, ours: Load, peer: &'static str, theirs: Option<Load>) -> Case {
-    Case {
-        name: format!("{name}, {CLIENTS} clients"),
-        clients: CLIENTS,
-        body_bytes,
-        target: Some(target),
-        ours,
-        peer,
-        theirs,
-    }
+pub(super) async fn nginx_file(bytes: usize, servers: &mut Servers) -> anyhow::Result<String> {
+    servers.write("index.html", "x".repeat(bytes))?;
+    nginx("", "root .;", servers).await
 }
 
-/// One process, without an access log.
-async fn nginx(servers: &mut Servers, upstream: &str, location: &str) -> anyhow::Result<Option<Load>> {
-    if !servers.has("nginx") {
-        return Ok(None);
-    }
+pub(super) async fn nginx_proxy(app: &str, servers: &mut Servers) -> anyhow::Result<String> {
+    let upstream = format!("upstream app {{ server {app}; keepalive {WEB_CLIENTS}; }}");
+    nginx(&upstream, "proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection '';", servers).await
+}
+
+/// One process.
+async fn nginx(upstream: &str, location: &str, servers: &mut Servers) -> anyhow::Result<String> {
     let address = free_address()?;
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};")).concat();
@@ -73,27 +41,32 @@ async fn nginx(servers: &mut Servers, upstream: &str, location: &str) -> anyhow:
     let http = format!("http {{ access_log off; {temporary} {upstream} {server} }}");
     servers.write("nginx.conf", format!("daemon off; master_process off; pid nginx.pid; events {{}} {http}"))?;
     servers.start("nginx -p . -e stderr -c nginx.conf", &address).await?;
-    Ok(Some(http1(&address, "localhost", "/index.html")))
+    Ok(address)
 }
 
-async fn caddy(servers: &mut Servers) -> anyhow::Result<Option<Load>> {
-    if !servers.has("caddy") {
-        return Ok(None);
-    }
+pub(super) async fn traefik(app: &str, servers: &mut Servers) -> anyhow::Result<String> {
+    let address = free_address()?;
+    let settings = json!({
+        "global": { "checkNewVersion": false, "sendAnonymousUsage": false },
+        "entryPoints": { "web": { "address": address } },
+        "providers": { "file": { "filename": "routes.yaml", "watch": false } },
+    });
+    let routes = json!({ "http": {
+        "routers": { "app": { "rule": "Host(`localhost`)", "service": "app" } },
+        "services": { "app": { "loadBalancer": { "servers": [{ "url": format!("http://{app}") }] } } },
+    }});
+    servers.write("traefik.yaml", format!("{settings:#}"))?;
+    servers.write("routes.yaml", format!("{routes:#}"))?;
+    servers.start("traefik --configFile=traefik.yaml", &address).await?;
+    Ok(address)
+}
+
+pub(super) async fn caddy(servers: &mut Servers) -> anyhow::Result<Load> {
     let address = free_address()?;
     let site = address.replace("127.0.0.1", "localhost");
     let global = "{\nadmin off\nskip_install_trust\nauto_https disable_redirects\n}";
+    servers.write("index.html", [b'x'; FILE_BYTES])?;
     servers.write("Caddyfile", format!("{global}\n{site} {{\nbind 127.0.0.1\ntls internal\nfile_server\n}}\n"))?;
     servers.start("caddy run", &address).await?;
-    https(&address, &site).await.map(Some)
-}
-
-/// Waits for the certificate.
-async fn https(address: &str, host: &str) -> anyhow::Result<Load> {
-    let load = H2load::new(address, &format!("https://{host}/"));
-    retry(async || {
-        ensure!(load.run(1, 1)?.count(200) > 0, "{host} does not serve HTTPS");
-        Ok(Load::Http(load.clone()))
-    })
-    .await
+    Ok(Load::https(&address, &site))
 }
