@@ -34,7 +34,9 @@ pub(super) fn trace(headers: &mut HeaderMap) -> TraceId {
     let mut text = *b"00-00000000000000000000000000000000-0000000000000000-00";
     data_encoding::HEXLOWER.encode_mut(trace, &mut text[3..35]);
     data_encoding::HEXLOWER.encode_mut(span, &mut text[36..52]);
-    if let Ok(value) = HeaderValue::from_bytes(&text) {
+    if let Ok(mut value) = HeaderValue::from_bytes(&text) {
+        // Keeps it out of HTTP/2's header table, where it would evict the fields that repeat.
+        value.set_sensitive(true);
         headers.insert(TRACEPARENT, value);
     }
     TraceId(trace.try_into().unwrap_or_default())
