@@ -185,18 +185,27 @@ class Access(unittest.TestCase):
         self.assertEqual(PHOTOS.plain("GET", "/signed", b"", headers).body, b"1")
 
     def test_post_forms(self) -> None:
-        form = PHOTOS.client(signature_version="s3v4").generate_presigned_post(
-            "photos", "in/${filename}", None, [["content-length-range", 1, 5]]
-        )
+        rules = [["content-length-range", 1, MIB], ["starts-with", "$Content-Type", "image/"]]
+        created_reply = {"success_action_status": "201"}
         part = '--b\r\nContent-Disposition: form-data; name="{}"\r\n\r\n{}\r\n'.format
-        fields = "".join(part(*field) for field in form["fields"].items())
-        for content, expected in [("hello", "204"), ("too long", "EntityTooLarge")]:
-            body = (fields + part('file"; filename="a.txt', content) + "--b--\r\n").encode()
-            self.assertEqual(
-                PHOTOS.plain("POST", "/photos", body, {"Content-Type": "multipart/form-data; boundary=b"}).code,
-                expected,
+        for version, signature in [("s3v4", "x-amz-signature"), ("s3", "signature")]:
+            form = PHOTOS.client(signature_version=version).generate_presigned_post(
+                "photos", "in/${filename}", created_reply | {"Content-Type": "image/png"}, [*rules, created_reply]
             )
-        self.assertEqual(PHOTOS.read("in/a.txt"), b"hello")
+            for changes, size, expected in [
+                ({}, MIB + 1, "EntityTooLarge"),
+                ({"Content-Type": "image/png, text/html"}, 1, "AccessDenied"),
+                ({"key": "out"}, 1, "AccessDenied"),
+                ({"acl": "public-read"}, 1, "AccessDenied"),
+                ({signature: "0000"}, 1, "SignatureDoesNotMatch"),
+                ({}, MIB, "201"),
+            ]:
+                fields = "".join(part(*field) for field in (form["fields"] | changes).items())
+                body = (fields + part('file"; filename="a.png', "\r" * size) + "--b--\r\n").encode()
+                reply = PHOTOS.plain("POST", "/photos", body, {"Content-Type": "multipart/form-data; boundary=b"})
+                self.assertEqual(reply.code, expected)
+            self.assertIn(b"<Key>in/a.png</Key>", reply.body)
+            self.assertTrue(PHOTOS.read("in/a.png", IfMatch=reply.headers["ETag"]) == b"\r" * MIB)
 
     def test_public_read_and_cors(self) -> None:
         bucket = created("public")

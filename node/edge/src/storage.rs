@@ -45,6 +45,8 @@ pub(super) async fn answer<F: Future<Output = Response<Body>>>(
         response = body_interrupted();
     }
     let mut response = storage.translate(response);
+    // Some clients sign a response's headers and send them back, and the edge would remove this one.
+    response.headers_mut().remove(crate::headers::NODE);
     if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {
         response.headers_mut().entry(header::RETRY_AFTER).or_insert(HeaderValue::from_static("1"));
     }

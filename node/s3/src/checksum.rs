@@ -1,7 +1,8 @@
 //! The checksums that clients send with their data, and their combination over parts.
 
+use std::collections::BTreeMap;
+
 use data_encoding::BASE64;
-use http::HeaderMap;
 use minicbor::{Decode, Encode};
 use s3s::{
     checksum::ChecksumHasher,
@@ -88,11 +89,17 @@ impl Checksum {
         Ok(first)
     }
 
-    pub(crate) fn of_headers(headers: &HeaderMap) -> Option<Self> {
+    pub(crate) fn of_headers(headers: &BTreeMap<String, String>) -> Option<Self> {
         Algorithm::ALL.into_iter().find_map(|algorithm| {
-            let value = headers.get(format!("x-amz-checksum-{}", algorithm.name()))?;
-            Some(Self { algorithm, value: String::from_utf8_lossy(value.as_bytes()).into() })
+            let value = headers.get(&format!("x-amz-checksum-{}", algorithm.name().to_ascii_lowercase()))?;
+            Some(Self { algorithm, value: value.clone() })
         })
+    }
+
+    pub(crate) fn show(&self, fields: Fields<'_>) {
+        if let Some(field) = fields.into_iter().nth(self.algorithm as usize) {
+            *field = Some(self.value.clone());
+        }
     }
 
     /// A client may leave out the number of parts.
@@ -149,9 +156,9 @@ pub(crate) fn kind(is_composite: bool) -> ChecksumType {
 impl Content {
     /// Fills in an output's checksum, and returns its type.
     pub(crate) fn show_checksum(&self, fields: Fields<'_>) -> Option<ChecksumType> {
-        let Checksum { algorithm, value } = self.checksum.as_ref()?;
-        *fields.into_iter().nth(*algorithm as usize)? = Some(value.clone());
-        Some(kind(value.contains('-')))
+        let checksum = self.checksum.as_ref()?;
+        checksum.show(fields);
+        Some(kind(checksum.value.contains('-')))
     }
 
     pub(crate) fn verify(&self, md5: Option<&str>, checksum: Option<&Checksum>) -> Result {

@@ -42,7 +42,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         wire::decode::<Message>(bytes).is_ok(),
         wire::decode::<Reply>(bytes).is_ok(),
         policy::Policy::parse("bucket", bytes).is_ok(),
-        api::form::Form::parse(bytes).key_id.is_some(),
+        api::fuzz(bytes),
         archive::is_record(bytes),
         replica::is_history(bytes),
     ]

@@ -33,7 +33,7 @@ pub(crate) fn validate(rules: &mut [LifecycleRule]) -> Result {
         let is_midnight = expiration.date.as_ref().is_none_or(|date| model::millis(date).is_multiple_of(DAY_MS));
         ensure!(is_midnight, InvalidArgument, "Date must be at midnight UTC.");
         let moves = rule.transitions.is_some() || rule.noncurrent_version_transitions.is_some();
-        ensure!(!moves, NotImplemented, "There is one storage class, so transitions are not supported.");
+        ensure!(!moves, NotImplemented, "All storage classes are stored alike, so transitions are not supported.");
         let days = [
             expiration.days,
             rule.noncurrent_version_expiration.as_ref().map(|it| it.noncurrent_days.unwrap_or(0)),

@@ -95,6 +95,22 @@ pub struct Extent {
     pub(crate) depth: u8,
 }
 
+/// An entry in a multipart object's list: an [`Extent`], as which it also decodes, and the part's checksum.
+#[derive(Encode, Decode)]
+pub(crate) struct Part {
+    #[cbor(n(0), with = "minicbor::bytes")]
+    hash: [u8; 32],
+    #[n(1)]
+    chunk_bytes: u32,
+    #[n(2)]
+    pub(crate) size: u64,
+    #[n(3)]
+    depth: u8,
+    /// By the object's algorithm.
+    #[n(4)]
+    pub(crate) checksum: Option<String>,
+}
+
 /// The data of an object or a part.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct Content {
@@ -152,6 +168,14 @@ pub struct Attributes {
     pub(crate) retention: Option<Retention>,
     #[n(10)]
     pub(crate) legal_hold: Option<bool>,
+    /// An `Expires` header that is not a date.
+    #[n(11)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expires_text: Option<String>,
+    /// `None` for `STANDARD`.
+    #[n(12)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) storage_class: Option<String>,
 }
 
 #[derive(Clone, Debug, Copy, Encode, Decode, Serialize, Deserialize)]
@@ -299,6 +323,15 @@ impl Bucket {
 impl Extent {
     pub(crate) const fn chunk(&self) -> Chunk {
         Chunk { hash: Hash(self.hash), size: self.chunk_bytes }
+    }
+
+    pub(crate) const fn part(self, checksum: Option<String>) -> Part {
+        Part { hash: self.hash, chunk_bytes: self.chunk_bytes, size: self.size, depth: self.depth, checksum }
+    }
+
+    /// Like [`Self::children`], for a multipart object.
+    pub(crate) fn parts(&self, list: &[u8]) -> Result<Vec<Part>> {
+        self.children(list).and_then(|_| wire::decode(list))
     }
 
     /// Decodes this extent's chunk as a list.

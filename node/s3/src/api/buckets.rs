@@ -42,7 +42,7 @@ impl Api {
 
 pub(super) async fn create_bucket(
     api: &Api,
-    S3Request { input, credentials, .. }: S3Request<dto::CreateBucketInput>,
+    S3Request { input, .. }: S3Request<dto::CreateBucketInput>,
 ) -> Result<dto::CreateBucketOutput> {
     let (client, has_lock) = (api.client(&input.bucket), input.object_lock_enabled_for_bucket == Some(true));
     let is_special = input.create_bucket_configuration.is_some_and(|it| it.bucket.is_some() || it.location.is_some());
@@ -57,11 +57,7 @@ pub(super) async fn create_bucket(
         bucket.documents.insert(Document::Lock, lock::configuration(None)?);
     }
     let existing = client.get::<Bucket>(Row::bucket(&input.bucket)).await?;
-    ensure!(
-        existing.is_some() || api.key(credentials.as_ref())?.bucket.is_none(),
-        AccessDenied,
-        "CreateBucket needs a tenant-wide key."
-    );
+    ensure!(existing.is_some() || api.key()?.bucket.is_none(), AccessDenied, "CreateBucket needs a tenant-wide key.");
     // Creating one's own bucket again succeeds in us-east-1, and tools rely on that.
     if existing.is_none_or(|it| it.is_public != is_public || (has_lock && !it.has_lock())) {
         client.mutate(Mutation::Create(bucket)).await?;
@@ -71,7 +67,7 @@ pub(super) async fn create_bucket(
 
 pub(super) async fn delete_bucket(
     api: &Api,
-    S3Request { input, credentials, .. }: S3Request<dto::DeleteBucketInput>,
+    S3Request { input, .. }: S3Request<dto::DeleteBucketInput>,
 ) -> Result<dto::DeleteBucketOutput> {
     let (client, name) = (api.client(&input.bucket), &input.bucket);
     ensure!(
@@ -79,7 +75,7 @@ pub(super) async fn delete_bucket(
         BucketNotEmpty,
         "The bucket is not empty."
     );
-    let may_delete = api.key(credentials.as_ref())?.bucket.is_none() && !api.endpoint.linked.contains_key(name);
+    let may_delete = api.key()?.bucket.is_none() && !api.endpoint.linked.contains_key(name);
     ensure!(may_delete, AccessDenied, "This key cannot delete the bucket. See `bocage bucket rm {name}`.");
     let mut uploads = client.scan(Row::uploads(name, ""), None);
     while let Some((key, ids)) = uploads.next::<Vec<u64>>().await? {
@@ -92,9 +88,9 @@ pub(super) async fn delete_bucket(
 
 pub(super) async fn list_buckets(
     api: &Api,
-    S3Request { input, credentials, .. }: S3Request<dto::ListBucketsInput>,
+    S3Request { input, .. }: S3Request<dto::ListBucketsInput>,
 ) -> Result<dto::ListBucketsOutput> {
-    let (key, mut created) = (api.key(credentials.as_ref())?, BTreeMap::new());
+    let (key, mut created) = (api.key()?, BTreeMap::new());
     let mut rows = api.client("").scan(Row::bucket(""), None);
     while let Some((name, bucket)) = rows.next::<Bucket>().await? {
         created.insert(name, bucket.created_ms);

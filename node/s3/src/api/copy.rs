@@ -1,6 +1,6 @@
 //! `CopyObject` and `UploadPartCopy`. The data streams through the endpoint, so the buckets may be in different cells.
 
-use s3s::{S3Request, auth::Credentials, dto, s3_error};
+use s3s::{S3Request, dto, s3_error};
 
 use super::{
     Api,
@@ -14,6 +14,7 @@ use crate::{
     client::{Client, OBJECT_BYTES_MAX},
     error::{self, ensure},
     gateway::Mutation,
+    lifecycle::Rules,
     model::{Attributes, Content, Object},
 };
 
@@ -34,9 +35,9 @@ macro_rules! source_conditions {
 }
 
 pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInput>) -> Result<dto::CopyObjectOutput> {
-    let S3Request { mut input, credentials, headers, .. } = request;
-    let source = Source::open(api, credentials, &input.copy_source, source_conditions!(input)).await?;
-    let (mut attributes, old) = (attributes!(input), source.object.attributes.clone());
+    let S3Request { mut input, headers, .. } = request;
+    let source = Source::open(api, &input.copy_source, source_conditions!(input)).await?;
+    let (mut attributes, old) = (attributes!(api, input), source.object.attributes.clone());
     if !replaces(input.tagging_directive.as_ref().map(dto::TaggingDirective::as_str))? {
         attributes.tags.clone_from(&old.tags);
     }
@@ -46,16 +47,18 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
             key: input.key.as_str().into(),
             version_id: None,
         };
-        let changes = input.copy_source != itself || input.checksum_algorithm.is_some();
+        let changes =
+            input.copy_source != itself || input.checksum_algorithm.is_some() || input.storage_class.is_some();
         ensure!(changes, InvalidRequest, "Copying an object to itself must replace its metadata.");
-        let Attributes { tags, is_public, retention, legal_hold, .. } = attributes;
-        attributes = Attributes { tags, is_public, retention, legal_hold, ..old };
+        let Attributes { tags, is_public, retention, legal_hold, storage_class, .. } = attributes;
+        attributes = Attributes { tags, is_public, retention, legal_hold, storage_class, ..old };
     }
     let etag = |name| {
         let parsed = headers.get::<&str>(name).map(|value| dto::ETagCondition::parse_http_header(value.as_bytes()));
         parsed.transpose().map_err(|_| s3_error!(InvalidArgument, "Invalid {name} header."))
     };
     let (client, condition) = (api.client(&input.bucket), put::condition(etag("if-match")?, etag("if-none-match")?));
+    let rules = Rules::of(&client.recent_bucket().await?)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let content = source
         .copy(&client, None, algorithm.or(source.object.content.checksum.as_ref().map(|it| it.algorithm)))
@@ -71,6 +74,7 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
         copy_object_result: Some(result),
         copy_source_version_id: source.object.new_version_id(),
         version_id: object.new_version_id(),
+        expiration: rules.header(&api.request.key, &object),
         ..Default::default()
     })
 }
@@ -79,8 +83,8 @@ pub(super) async fn upload_part_copy(
     api: &Api,
     request: S3Request<dto::UploadPartCopyInput>,
 ) -> Result<dto::UploadPartCopyOutput> {
-    let S3Request { mut input, credentials, .. } = request;
-    let source = Source::open(api, credentials, &input.copy_source, source_conditions!(input)).await?;
+    let S3Request { mut input, .. } = request;
+    let source = Source::open(api, &input.copy_source, source_conditions!(input)).await?;
     let (client, number) = (api.client(&input.bucket), multipart::part_number(input.part_number)?);
     let (upload, details) = client.upload(&input.key, &input.upload_id).await?;
     let content = source.copy(&client, input.copy_source_range.as_deref(), details.algorithm).await?;
@@ -104,17 +108,12 @@ fn replaces(directive: Option<&str>) -> Result<bool> {
 }
 
 impl Source {
-    async fn open(
-        api: &Api,
-        credentials: Option<Credentials>,
-        source: &dto::CopySource,
-        conditions: Conditions,
-    ) -> Result<Self> {
+    async fn open(api: &Api, source: &dto::CopySource, conditions: Conditions) -> Result<Self> {
         let dto::CopySource::Bucket { bucket, key, version_id } = source else {
             return Err(s3_error!(NotImplemented, "Access points are not supported."));
         };
-        api.key(credentials.as_ref())?.check_bucket(bucket)?;
-        let client = api.client(bucket);
+        api.key()?.check_bucket(bucket)?;
+        let client = api.endpoint.client(bucket);
         let (_, object) = get::find(&client, key, version_id.as_deref()).await?;
         if conditions.is_modified(&object.content)? { Ok(Self { client, object }) } else { Err(error::precondition()) }
     }

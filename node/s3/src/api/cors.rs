@@ -1,9 +1,9 @@
 //! Cross-origin rules, and their application to requests.
 
-use http::{HeaderMap, Method, Request, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use s3s::{S3ErrorCode, S3Request, dto, s3_error};
 
-use super::{Api, Body, set, text};
+use super::{Api, request::Parsed, set};
 use crate::{
     Result,
     error::{self, ensure},
@@ -12,16 +12,16 @@ use crate::{
 };
 
 /// What a browser asks for.
-pub(super) struct Origin {
+struct Origin {
     name: String,
     method: String,
     headers: String,
 }
 
 impl Origin {
-    pub(super) fn of(request: &Request<Body>) -> Option<Self> {
-        let header = |name| text(request.headers(), name);
-        let own = (request.method() != Method::OPTIONS).then(|| request.method().as_str());
+    fn of(request: &Parsed) -> Option<Self> {
+        let header = |name| request.header(name);
+        let own = (request.method != Method::OPTIONS).then(|| request.method.as_str());
         Some(Self {
             name: header("origin")?.into(),
             method: header("access-control-request-method").or(own)?.into(),
@@ -46,11 +46,11 @@ fn matches(pattern: &str, text: &str) -> bool {
 
 impl Api {
     /// The headers of the first matching rule. An error is the answer to a preflight request.
-    pub(super) async fn cors(&self, bucket: &str, origin: Option<Origin>) -> Result<HeaderMap> {
-        let origin =
-            origin.ok_or_else(|| s3_error!(InvalidRequest, "A preflight request needs an origin and a method."))?;
+    pub(super) async fn cors(&self) -> Result<HeaderMap> {
+        let origin = Origin::of(&self.request)
+            .ok_or_else(|| s3_error!(InvalidRequest, "A preflight request needs an origin and a method."))?;
         let rules = self
-            .client(bucket)
+            .client
             .bucket()
             .await?
             .document::<dto::CORSConfiguration>(Document::Cors)?

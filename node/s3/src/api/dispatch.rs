@@ -1,16 +1,22 @@
 //! The supported operations. `s3s` answers all others with `NotImplemented`.
 
+use std::sync::Arc;
+
 use s3s::{S3, S3Request, S3Response, dto};
 
-use super::Api;
+use super::{Api, screen};
 use crate::Result;
+
+pub(super) struct Service(pub(super) Arc<Api>);
 
 macro_rules! operations {
     ($($module:ident::$name:ident($input:ident) $output:ident)+) => {
         #[async_trait::async_trait]
-        impl S3 for Api {
+        impl S3 for Service {
             $(async fn $name(&self, request: S3Request<dto::$input>) -> Result<S3Response<dto::$output>> {
-                super::$module::$name(self, request).await.map(S3Response::new)
+                screen::check_parameters(&self.0.request, stringify!($name))?;
+                self.0.authorise(stringify!($name)).await?;
+                super::$module::$name(&self.0, request).await.map(S3Response::new)
             })+
         }
     };

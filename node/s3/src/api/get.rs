@@ -4,16 +4,16 @@ use std::ops::Range;
 
 use futures::TryStreamExt as _;
 use http::{HeaderMap, StatusCode};
-use s3s::{S3Request, dto, s3_error};
+use s3s::{S3Request, dto, s3_error, xml::SerializeContent as _};
 
-use super::{Api, list::page_size, lock, pairs, set, text};
+use super::{Api, list::page_size, lock, request::CONTENT_HEADERS, set, text};
 use crate::{
     Result,
-    checksum::fields,
+    checksum::{Checksum, fields},
     client::Client,
     error::{self, ensure},
     lifecycle::Rules,
-    model::{self, Bucket, Content, Object, Version},
+    model::{self, Bucket, Content, Object, Part, Version},
     policy::Policy,
 };
 
@@ -35,7 +35,7 @@ macro_rules! convert {
 pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput>) -> Result<dto::GetObjectOutput> {
     let (client, version) = (api.client(&request.input.bucket), Version::parse(request.input.version_id.as_deref())?);
     let (bucket, object) = client.object(&request.input.key, version).await?;
-    if request.credentials.is_none() {
+    if api.request.signer.is_none() {
         check_public(&request, &bucket, object.as_ref())?;
     }
     let (object, input) = (existing(object, version)?, request.input);
@@ -50,8 +50,14 @@ pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput
     }
     let (content, size) = (object.content.clone(), object.content.extent.size);
     let range = input.range.filter(|_| text(&request.headers, "if-range").is_none_or(|it| is_validator(it, &content)));
-    let part = select(&client, &content, range, input.part_number).await?;
+    ensure!(range.is_none() || input.part_number.is_none(), InvalidRequest, "Give either Range or partNumber.");
+    let (part, part_checksum) = match input.part_number {
+        Some(number) => select(&content, &client.parts(&content).await?, number).map(|it| (Some(it.0), it.1))?,
+        None => (range.map(|range| range.check(size)).transpose()?, None),
+    };
     let range = part.clone().unwrap_or(0..size);
+    api.reply_header("expires", object.attributes.expires_text.as_ref());
+    override_headers(api)?;
     let mut output = dto::GetObjectOutput {
         content_length: Some((range.end - range.start).cast_signed()),
         content_range: part.filter(|it| !it.is_empty()).map(|it| format!("bytes {}-{}/{size}", it.start, it.end - 1)),
@@ -60,8 +66,11 @@ pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput
         expiration: Rules::of(&bucket)?.header(&input.key, &object).filter(|_| version == Version::Current),
         ..describe(object)
     };
-    if input.checksum_mode.is_some() && range == (0..size) {
+    if input.checksum_mode.is_some() && (range == (0..size) || part_checksum.is_some()) {
         output.checksum_type = content.show_checksum(fields!(output));
+        if let Some(checksum) = part_checksum {
+            checksum.show(fields!(output));
+        }
     }
     if request.method != http::Method::HEAD {
         let frames = client.read(content.extent, range).await?.map_ok(http_body::Frame::data);
@@ -76,10 +85,11 @@ pub(super) async fn head_object(api: &Api, request: S3Request<dto::HeadObjectInp
             if_match if_none_match if_modified_since if_unmodified_since)
     });
     let output = get_object(api, request).await?;
+    api.reply_header("x-amz-tagging-count", output.tag_count.map(|count| count.to_string()));
     Ok(convert!(output => HeadObjectOutput: accept_ranges cache_control content_disposition content_encoding
         content_language content_length content_range content_type e_tag expiration expires last_modified metadata
         object_lock_legal_hold_status object_lock_mode object_lock_retain_until_date parts_count version_id
-        checksum_crc32 checksum_crc32c checksum_crc64nvme checksum_sha1 checksum_sha256 checksum_type))
+        checksum_crc32 checksum_crc32c checksum_crc64nvme checksum_sha1 checksum_sha256 checksum_type storage_class))
 }
 
 pub(super) async fn get_object_attributes(
@@ -93,12 +103,18 @@ pub(super) async fn get_object_attributes(
     checksum.checksum_type = content.show_checksum(fields!(checksum));
     if let Some((_, count)) = content.multipart.filter(|_| wants("ObjectParts")) {
         let (after, limit) = (input.part_number_marker.unwrap_or(0), page_size(input.max_parts)?);
-        let parts = (1..).zip(client.children(content.extent).await?).filter(|(number, _)| *number > after).take(limit);
+        let parts = (1..).zip(client.parts(content).await?).filter(|(number, _)| *number > after).take(limit);
         let parts: Vec<_> = parts
-            .map(|(number, it)| dto::ObjectPart {
-                part_number: Some(number),
-                size: Some(it.size.cast_signed()),
-                ..Default::default()
+            .map(|(number, it)| {
+                let mut part = dto::ObjectPart {
+                    part_number: Some(number),
+                    size: Some(it.size.cast_signed()),
+                    ..Default::default()
+                };
+                if let Some(checksum) = checksum_of(content, &it) {
+                    checksum.show(fields!(part));
+                }
+                part
             })
             .collect();
         let last = parts.last().and_then(|part| part.part_number);
@@ -111,16 +127,23 @@ pub(super) async fn get_object_attributes(
             total_parts_count: Some(count.into()),
         });
     }
-    Ok(dto::GetObjectAttributesOutput {
+    let output = dto::GetObjectAttributesOutput {
         checksum: (wants("Checksum") && content.checksum.is_some()).then_some(checksum),
-        e_tag: wants("ETag").then(|| content.etag()),
         object_size: wants("ObjectSize").then(|| content.size()),
-        storage_class: wants("StorageClass").then(super::list::standard),
+        storage_class: wants("StorageClass").then(|| object.attributes.class()),
         last_modified: Some(content.modified()),
         version_id: bucket.versioning.map(|_| object.version_id()),
         object_parts,
         ..Default::default()
-    })
+    };
+    // Only this operation gives the `ETag` without quotes.
+    api.reply_xml("GetObjectAttributesResponse", |xml| {
+        if wants("ETag") {
+            xml.content("ETag", content.etag().value())?;
+        }
+        output.serialize_content(xml)
+    })?;
+    Ok(output)
 }
 
 /// A version that is not a delete marker.
@@ -153,9 +176,18 @@ fn check_public(request: &S3Request<dto::GetObjectInput>, bucket: &Bucket, objec
         AccessDenied,
         "The object is not public."
     );
-    // Otherwise a link could have any public object served as HTML.
-    let overrides = pairs(request.uri.query().unwrap_or_default()).any(|(name, _)| name.starts_with("response-"));
-    ensure!(!overrides, InvalidRequest, "Only a signed request can override response headers.");
+    Ok(())
+}
+
+fn override_headers(api: &Api) -> Result {
+    for (name, value) in api.request.query.iter().filter_map(|it| Some((it.0.strip_prefix("response-")?, &it.1))) {
+        // Otherwise a link could have any public object served as HTML.
+        ensure!(api.request.signer.is_some(), InvalidRequest, "Only a signed request can override response headers.");
+        ensure!(http::HeaderValue::from_str(value).is_ok(), InvalidRequest, "Invalid value of response-{name}.");
+        if let Some(name) = CONTENT_HEADERS.into_iter().find(|it| *it == name) {
+            api.reply_header(name, Some(value));
+        }
+    }
     Ok(())
 }
 
@@ -186,22 +218,18 @@ fn not_modified(object: &Object) -> crate::Error {
     error
 }
 
-/// The requested bytes, or `None` for all.
-async fn select(
-    client: &Client,
-    content: &Content,
-    range: Option<dto::Range>,
-    part: Option<i32>,
-) -> Result<Option<Range<u64>>> {
-    let Some(number) = part else { return Ok(range.map(|range| range.check(content.extent.size)).transpose()?) };
-    ensure!(range.is_none(), InvalidRequest, "Give either Range or partNumber.");
-    let parts = if content.multipart.is_some() { client.children(content.extent).await? } else { vec![content.extent] };
+/// The bytes and the checksum of one part.
+fn select(content: &Content, parts: &[Part], number: i32) -> Result<(Range<u64>, Option<Checksum>)> {
     let missing =
         || error::custom(StatusCode::RANGE_NOT_SATISFIABLE, "InvalidPartNumber", "The object has no such part.");
     let (part, before) =
         usize::try_from(number).ok().and_then(|number| parts.get(..number)?.split_last()).ok_or_else(missing)?;
     let start = before.iter().map(|it| it.size).sum();
-    Ok(Some(start..start + part.size))
+    Ok((start..start + part.size, checksum_of(content, part)))
+}
+
+fn checksum_of(content: &Content, part: &Part) -> Option<Checksum> {
+    Some(Checksum { algorithm: content.checksum.as_ref()?.algorithm, value: part.checksum.clone()? })
 }
 
 fn describe(Object { content, attributes, .. }: Object) -> dto::GetObjectOutput {
@@ -210,6 +238,7 @@ fn describe(Object { content, attributes, .. }: Object) -> dto::GetObjectOutput 
         e_tag: Some(content.etag()),
         last_modified: Some(content.modified()),
         content_type: attributes.content_type.or_else(|| Some("binary/octet-stream".into())),
+        storage_class: attributes.storage_class.map(Into::into),
         expires: attributes.expires_ms.map(model::timestamp),
         metadata: Some(attributes.metadata.into_iter().collect()),
         tag_count: attributes.tags.len().try_into().ok().filter(|count| *count > 0),

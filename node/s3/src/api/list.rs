@@ -1,7 +1,7 @@
 //! The listings of objects, versions and uploads.
 
 use data_encoding::BASE64URL_NOPAD;
-use s3s::{S3Request, dto, s3_error};
+use s3s::{S3Request, dto, s3_error, xml::SerializeContent as _};
 
 use super::{Api, url_encode};
 use crate::{
@@ -32,10 +32,6 @@ struct Listing {
 pub(super) fn page_size(wanted: Option<i32>) -> Result<usize> {
     let wanted = wanted.map_or(Ok(PAGE_MAX), usize::try_from);
     Ok(wanted.map_err(|_| s3_error!(InvalidArgument, "The page size is negative."))?.min(PAGE_MAX))
-}
-
-pub(super) fn standard<T: From<String>>() -> T {
-    "STANDARD".to_owned().into()
 }
 
 impl Listing {
@@ -130,7 +126,7 @@ impl Listing {
                 e_tag: Some(content.etag()),
                 last_modified: Some(content.modified()),
                 size: Some(content.size()),
-                storage_class: Some(standard()),
+                storage_class: Some(head.object.attributes.class()),
                 owner: owner.clone(),
                 ..Default::default()
             });
@@ -241,31 +237,7 @@ pub(super) async fn list_object_versions(
     while let Some((key, head)) = listing.next(|_| true).await? {
         found.extend(listing.versions(&client, &key, head, u64::MAX, has_history).await?);
     }
-    let (mut versions, mut markers) = (Vec::new(), Vec::new());
-    for (key, object, is_latest) in found {
-        let (key, is_latest, owner) = (Some(key), Some(is_latest), Some(api.owner()));
-        let (version_id, last_modified) = (Some(object.version_id()), Some(object.content.modified()));
-        if object.is_marker {
-            markers.push(dto::DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id });
-        } else {
-            let (e_tag, size, storage_class) =
-                (Some(object.content.etag()), Some(object.content.size()), Some(standard()));
-            versions.push(dto::ObjectVersion {
-                e_tag,
-                is_latest,
-                key,
-                last_modified,
-                owner,
-                size,
-                storage_class,
-                version_id,
-                ..Default::default()
-            });
-        }
-    }
-    Ok(dto::ListObjectVersionsOutput {
-        versions: Some(versions),
-        delete_markers: Some(markers),
+    let output = dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
         key_marker: Some(listing.encode(&marker)),
         version_id_marker: Some(id),
@@ -278,7 +250,36 @@ pub(super) async fn list_object_versions(
         common_prefixes: Some(listing.prefixes),
         encoding_type: input.encoding_type,
         ..Default::default()
-    })
+    };
+    // `s3s` would list all delete markers before all versions.
+    api.reply_xml("ListVersionsResult", |xml| {
+        output.serialize_content(xml)?;
+        found.into_iter().try_for_each(|(key, object, is_latest)| {
+            let (key, is_latest, owner) = (Some(key), Some(is_latest), Some(api.owner()));
+            let (version_id, last_modified) = (Some(object.version_id()), Some(object.content.modified()));
+            if object.is_marker {
+                return xml.content(
+                    "DeleteMarker",
+                    &dto::DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id },
+                );
+            }
+            let (e_tag, size, storage_class) =
+                (Some(object.content.etag()), Some(object.content.size()), Some(object.attributes.class()));
+            let version = dto::ObjectVersion {
+                e_tag,
+                is_latest,
+                key,
+                last_modified,
+                owner,
+                size,
+                storage_class,
+                version_id,
+                ..Default::default()
+            };
+            xml.content("Version", &version)
+        })
+    })?;
+    Ok(output)
 }
 
 pub(super) async fn list_multipart_uploads(
@@ -304,7 +305,7 @@ pub(super) async fn list_multipart_uploads(
                     initiated: Some(model::timestamp(upload.created_ms)),
                     initiator: Some(api.initiator()),
                     owner: Some(api.owner()),
-                    storage_class: Some(standard()),
+                    storage_class: Some(upload.attributes.class()),
                     ..Default::default()
                 });
             }

@@ -1,10 +1,14 @@
-//! The S3 HTTP API. `s3s` parses requests and verifies signatures, and one module here handles each group of verbs.
+//! The S3 HTTP API. A request is parsed and authenticated here, `s3s` decodes its operation and encodes the result, and
+//! one module handles each group of verbs.
 
+mod request;
+mod signature;
+mod payload;
+mod form;
 mod screen;
-mod intake;
-pub(crate) mod form;
-mod access;
 mod dispatch;
+mod access;
+mod reply;
 mod get;
 mod put;
 mod copy;
@@ -18,19 +22,20 @@ mod acl;
 mod lock;
 mod cors;
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use s3s::{
-    config::{S3Config, StaticConfigProvider},
-    host::{S3Host, VirtualHost},
-    service::S3ServiceBuilder,
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
 };
 
-pub use self::{form::peek_form, screen::access_key_id};
-use crate::{Backend, Error, Result, client::Client, error, model};
+use bocage_task::lock;
+use bytes::Bytes;
+use http::{HeaderValue, Method, Request, Response, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use s3s::{HttpResponse, s3_error, service::S3ServiceBuilder};
+
+pub use self::{form::peek_form, reply::error_response, signature::access_key_id};
+use self::{payload::Payload, request::Parsed};
+use crate::{Backend, Result, client::Client, error};
 
 /// Clients assume this region when none is set. Signatures for any other are accepted too.
 pub const REGION: &str = "us-east-1";
@@ -56,56 +61,72 @@ pub struct Endpoint {
 }
 
 /// The handlers of one request.
-#[derive(Clone)]
 struct Api {
     endpoint: Arc<Endpoint>,
-    intake: Arc<intake::Intake>,
+    request: Parsed,
+    /// Of the request's bucket.
+    client: Client,
+    /// The body of an upload, which does not pass through `s3s`.
+    payload: Mutex<Option<Payload>>,
+    reply: Mutex<reply::Additions>,
 }
-
-struct NamedByHost(String);
 
 impl Endpoint {
     /// `bucket` is the one that the hostname names, in a virtual-host request.
     pub async fn serve(self: Arc<Self>, request: Request<Body>, bucket: Option<String>) -> Response<Body> {
-        let api = Api { endpoint: self, intake: Arc::default() };
-        let in_path = request.uri().path().split('/').nth(1).unwrap_or_default().to_owned();
-        let (is_preflight, origin) = (request.method() == Method::OPTIONS, cors::Origin::of(&request));
-        let cors = api.cors(bucket.as_ref().unwrap_or(&in_path), origin).await;
-        let result = if is_preflight {
-            cors.as_ref().map(|_| Response::default()).map_err(error::copy)
-        } else {
-            Box::pin(api.answer(request, bucket)).await
+        let (mut parts, body) = peek_form(request).await.into_parts();
+        let api = match Parsed::of(&parts, bucket) {
+            Ok(request) => Api::new(self, request),
+            Err(error) => return error_response(error),
         };
-        let mut response = result.unwrap_or_else(error_response);
-        // `s3s` does this for GET, but not for HEAD.
-        if response.status() == StatusCode::OK && response.headers().contains_key(header::CONTENT_RANGE) {
-            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
-        }
+        let cors = api.cors().await;
+        let result = if parts.method == Method::OPTIONS {
+            cors.as_ref().map(|_| Response::default()).map_err(error::copy)
+        } else if let Some(form) = parts.extensions.remove() {
+            Box::pin(form::answer(api, form, body)).await
+        } else {
+            Box::pin(api.answer(body)).await
+        };
+        let mut response = result.map_or_else(error_response, reply::finish);
         let headers = response.headers_mut();
         headers.insert(header::VARY, HeaderValue::from_static("Origin"));
         headers.extend(cors.unwrap_or_default());
-        set(headers, "x-amz-request-id", &model::id(getrandom::u64().unwrap_or(0)));
         response
+    }
+
+    fn client(&self, bucket: &str) -> Client {
+        Client::new(self.linked.get(bucket).unwrap_or(&self.backend).clone(), bucket)
     }
 }
 
 impl Api {
-    async fn answer(&self, request: Request<Body>, bucket: Option<String>) -> Result<Response<Body>> {
-        let request = screen::screen(peek_form(request).await).await?.map(|body| self.intake.watch(body));
-        let mut service = S3ServiceBuilder::new(self.clone());
-        service.set_config(config(&request));
-        service.set_auth(self.clone());
-        service.set_access(self.clone());
-        if let Some(bucket) = bucket {
-            service.set_host(NamedByHost(bucket));
-        }
-        let response = service.build().call(request).await;
-        self.intake.check()?;
-        Ok(response.map_err(|_| s3s::s3_error!(InternalError, "Cannot encode the response."))?.map(Body::new))
+    fn new(endpoint: Arc<Endpoint>, request: Parsed) -> Self {
+        let (payload, reply) = Default::default();
+        Self { client: endpoint.client(&request.bucket), endpoint, request, payload, reply }
+    }
+
+    async fn answer(mut self, body: Body) -> Result<HttpResponse> {
+        let chain = signature::verify(&mut self.request, &self.endpoint.keys, crate::model::now_ms())?;
+        let payload = Payload::of(&self.request, body, chain)?;
+        self.call(Some(payload)).await
+    }
+
+    /// Runs an authenticated request.
+    async fn call(self, mut payload: Option<Payload>) -> Result<HttpResponse> {
+        screen::check_supported(&self.request)?;
+        let document = match payload.take_if(|_| !self.request.is_upload()) {
+            Some(payload) => screen::read_document(&self.request, payload).await?,
+            None => Vec::new(),
+        };
+        let request = screen::for_s3s(&self.request, document)?;
+        let api = Arc::new(Self { payload: Mutex::new(payload), ..self });
+        let response = S3ServiceBuilder::new(dispatch::Service(api.clone())).build().call(request).await;
+        let response = response.map_err(|_| s3_error!(InternalError, "Cannot encode the response."))?;
+        Ok(std::mem::take(&mut *lock(&api.reply)).apply(response))
     }
 
     fn client(&self, bucket: &str) -> Client {
-        Client::new(self.endpoint.linked.get(bucket).unwrap_or(&self.endpoint.backend).clone(), bucket)
+        if bucket == self.client.name { self.client.clone() } else { self.endpoint.client(bucket) }
     }
 
     fn owner(&self) -> s3s::dto::Owner {
@@ -113,34 +134,20 @@ impl Api {
     }
 }
 
-fn config(request: &s3s::HttpRequest) -> Arc<StaticConfigProvider> {
-    let mut config = S3Config::default();
-    config.xml_max_body_size = screen::XML_BYTES_MAX;
-    config.form_max_fields_size = form::FIELDS_BYTES_MAX;
-    // What remains is a POST form, which is valid until its policy expires and not only for 15 minutes.
-    if request.uri().query().is_none() && !request.headers().contains_key(header::AUTHORIZATION) {
-        config.presigned_url_max_skew_time_secs = u32::MAX;
-    }
-    Arc::new(StaticConfigProvider::new(Arc::new(config)))
-}
-
-impl S3Host for NamedByHost {
-    fn parse_host_header<'a>(&'a self, host: &'a str) -> Result<VirtualHost<'a>> {
-        Ok(VirtualHost::new(host).with_bucket(&self.0))
-    }
-}
-
-#[must_use]
-pub fn error_response(error: Error) -> Response<Body> {
-    let status = error::status(&error);
-    let mut response = error.to_http_response().unwrap_or_default().map(Body::new);
-    *response.status_mut() = status;
-    response
+/// Whether the bytes are a form, an `aws-chunked` body or a signed request's query.
+pub(crate) fn fuzz(bytes: &[u8]) -> bool {
+    form::fuzz(bytes) | payload::fuzz(bytes) | signature::fuzz(bytes)
 }
 
 pub(crate) fn url_encode(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
     utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+fn query_string<N: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (N, V)>) -> String {
+    let encode = |text: &str| url_encode(text).replace('/', "%2F");
+    let pairs = pairs.into_iter().map(|(name, value)| format!("{}={}", encode(name.as_ref()), encode(value.as_ref())));
+    pairs.collect::<Vec<_>>().join("&")
 }
 
 /// The names and values in a query string.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use data_encoding::HEXLOWER;
 use s3s::{
     S3ErrorCode, S3Request,
     crypto::{Checksum as _, Md5},
@@ -15,6 +16,7 @@ use crate::{
     client::Client,
     error::{self, ensure},
     gateway::Mutation,
+    lifecycle::Rules,
     model::{self, Content, Object, Upload, Version},
 };
 
@@ -39,8 +41,13 @@ pub(super) async fn create_multipart_upload(
         InvalidRequest,
         "A FULL_OBJECT checksum must be a CRC."
     );
-    let upload =
-        Upload { key: input.key.clone(), attributes: attributes!(input), algorithm, is_composite, ..Upload::default() };
+    let upload = Upload {
+        key: input.key.clone(),
+        attributes: attributes!(api, input),
+        algorithm,
+        is_composite,
+        ..Upload::default()
+    };
     Ok(dto::CreateMultipartUploadOutput {
         upload_id: Some(model::id(api.client(&input.bucket).commit(Mutation::Initiate(upload)).await?.sequence)),
         bucket: Some(input.bucket),
@@ -53,19 +60,25 @@ pub(super) async fn create_multipart_upload(
 
 pub(super) async fn complete_multipart_upload(
     api: &Api,
-    S3Request { input, uri, .. }: S3Request<dto::CompleteMultipartUploadInput>,
+    S3Request { input, .. }: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> Result<dto::CompleteMultipartUploadOutput> {
     let (client, key, id) = (api.client(&input.bucket), input.key.clone(), model::parse_id(&input.upload_id));
+    let (rules, md5) = (Rules::of(&client.bucket().await?)?, named_md5(&input));
     let object = match complete(&client, input).await {
         // A client repeats the request if it lost the response.
         Err(error) if matches!(error.code(), S3ErrorCode::NoSuchUpload | S3ErrorCode::InvalidPart) => {
-            let (_, current) = api.client(&client.name).object(&key, Version::Current).await?;
-            current.filter(|it| it.content.multipart.is_some_and(|(upload, _)| Some(upload) == id)).ok_or(error)?
+            let (_, current) = api.endpoint.client(&client.name).object(&key, Version::Current).await?;
+            current
+                .filter(|it| {
+                    it.content.md5 == md5 && it.content.multipart.is_some_and(|(upload, _)| Some(upload) == id)
+                })
+                .ok_or(error)?
         }
         result => result?,
     };
     let mut output = dto::CompleteMultipartUploadOutput {
-        location: uri.to_string().split('?').next().map(Into::into),
+        location: api.request.uri.to_string().split('?').next().map(Into::into),
+        expiration: rules.header(&key, &object),
         bucket: Some(client.name),
         key: Some(key),
         e_tag: Some(object.content.etag()),
@@ -74,6 +87,13 @@ pub(super) async fn complete_multipart_upload(
     };
     output.checksum_type = object.content.show_checksum(fields!(output));
     Ok(output)
+}
+
+/// The digest in the `ETag` of an object with the parts that the request names.
+fn named_md5(input: &dto::CompleteMultipartUploadInput) -> [u8; 16] {
+    let parts = input.multipart_upload.iter().flat_map(|it| it.parts.iter().flatten());
+    let digests = parts.map(|part| HEXLOWER.decode(part.e_tag.as_ref()?.value().as_bytes()).ok());
+    Md5::checksum(&digests.collect::<Option<Vec<_>>>().unwrap_or_default().concat())
 }
 
 async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput) -> Result<Object> {
@@ -85,11 +105,18 @@ async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput)
     // An upload that named no algorithm can still end with a CRC of the whole.
     let kind =
         algorithm.map(|it| (it, is_composite)).or(claimed.as_ref().map(|it| (it.algorithm, it.value.contains('-'))));
-    let extents: Vec<_> = parts.iter().map(|part| part.extent).collect();
+    let checksum = kind.and_then(|(algorithm, is_composite)| Checksum::of_parts(algorithm, is_composite, &parts));
+    let is_comparable =
+        claimed.as_ref().is_none_or(|it| Some(it.algorithm) == checksum.as_ref().map(|it| it.algorithm))
+            && input.checksum_type.as_ref().zip(kind).is_none_or(|(named, kind)| *named == checksum::kind(kind.1));
+    ensure!(is_comparable, InvalidRequest, "The upload was not created with this checksum algorithm and type.");
+    let md5 = Md5::checksum(&parts.iter().flat_map(|part| part.md5).collect::<Vec<_>>());
+    let listed = |part: Content| part.extent.part(checksum.as_ref().and(part.checksum).map(|it| it.value));
+    let parts: Vec<_> = parts.into_iter().map(listed).collect();
     let content = Content {
-        extent: client.join(&extents, 2).await?,
-        md5: Md5::checksum(&parts.iter().flat_map(|part| part.md5).collect::<Vec<_>>()),
-        checksum: kind.and_then(|(algorithm, is_composite)| Checksum::of_parts(algorithm, is_composite, &parts)),
+        extent: client.join(&parts).await?,
+        md5,
+        checksum,
         multipart: Some((upload, parts.len().try_into().unwrap_or(PARTS_MAX))),
         ..Content::default()
     };
@@ -180,7 +207,7 @@ pub(super) async fn list_parts(
         upload_id: Some(input.upload_id),
         initiator: Some(api.initiator()),
         owner: Some(api.owner()),
-        storage_class: Some(list::standard()),
+        storage_class: Some(details.attributes.class()),
         ..Default::default()
     })
 }

@@ -74,7 +74,8 @@ impl Export {
         let (id, extent) = (model::id(sequence), content.extent);
         let path = if by_key { format!("{bucket}/objects/{key}") } else { format!("{bucket}/versions/{id}") };
         let named = |error| io::Error::other(format!("cannot read {key:?} in {bucket}: {error}"));
-        let parts = content.multipart.map(|_| self.children(extent)).transpose().map_err(named)?;
+        let parts =
+            content.multipart.map(|_| extent.parts(&self.load(extent)?).map_err(to_io)).transpose().map_err(named)?;
         let version = Version {
             key: key.into(),
             path: (!is_marker).then(|| path.clone()),
@@ -83,6 +84,7 @@ impl Export {
             modified_ms: content.modified_ms,
             etag: content.etag().value().into(),
             checksum: content.checksum,
+            part_checksums: parts.iter().flatten().filter_map(|part| part.checksum.clone()).collect(),
             parts: parts.map(|parts| parts.iter().map(|part| part.size).collect()),
             attributes,
         };

@@ -141,19 +141,20 @@ impl Import {
 
 /// An empty piece ends each part.
 async fn store(gateway: Arc<Gateway>, client: Client, version: Version, mut pieces: mpsc::Receiver<Bytes>) -> Result {
-    let Version { key, path, sequence, is_versioned, modified_ms, etag, checksum, parts, attributes } = version;
+    let Version { key, path, sequence, is_versioned, modified_ms, etag, checksum, parts, part_checksums, attributes } =
+        version;
     let content = if let Some(sizes) = parts {
         let count = u16::try_from(sizes.len()).map_err(|_| s3_error!(InvalidRequest, "{key:?} has too many parts."))?;
         let (mut extents, mut digests) = (Vec::new(), Vec::new());
-        for _ in 0..count {
+        for index in 0..sizes.len() {
             // One session cannot pin every chunk of a large object.
             let session = Client::new(gateway.clone(), &client.name);
             let part = write_part(&session, &mut pieces).await?;
             client.pin(part.extent).await?;
-            extents.push(part.extent);
+            extents.push(part.extent.part(part_checksums.get(index).cloned()));
             digests.extend(part.md5);
         }
-        let (extent, md5) = (client.join(&extents, 2).await?, Md5::checksum(&digests));
+        let (extent, md5) = (client.join(&extents).await?, Md5::checksum(&digests));
         Content { extent, md5, multipart: Some((sequence, count)), ..Content::default() }
     } else {
         write_part(&client, &mut pieces).await?

@@ -49,6 +49,8 @@ struct Version {
     checksum: Option<Checksum>,
     /// The size of each part, if a multipart upload made it.
     parts: Option<Vec<u64>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    part_checksums: Vec<String>,
     attributes: Attributes,
 }
 

@@ -15,7 +15,7 @@ use crate::{
     Call, Data, Reply, Result,
     checksum::{Algorithm, Hasher},
     error::{self, ensure},
-    model::{self, Content, Extent},
+    model::{self, Content, Extent, Part},
     wire,
 };
 
@@ -55,13 +55,17 @@ impl Client {
         };
         let last = if last.is_empty() { None } else { Some(self.clone().store(last).await?) };
         extents.extend(futures::future::try_join_all(storing).await?.into_iter().chain(last));
-        let extent = if extents.len() > 1 { self.join(&extents, 1).await? } else { extents.pop().unwrap_or_default() };
+        let extent = if extents.len() > 1 {
+            Extent { size, depth: 1, ..self.clone().store(wire::encode(&extents)).await? }
+        } else {
+            extents.pop().unwrap_or_default()
+        };
         Ok(Content { extent, modified_ms: model::now_ms(), ..hasher.finish() })
     }
 
-    pub(crate) async fn join(&self, extents: &[Extent], depth: u8) -> Result<Extent> {
-        let size = extents.iter().map(|it| it.size).fold(0, u64::saturating_add);
-        Ok(Extent { size, depth, ..self.clone().store(wire::encode(&extents)).await? })
+    pub(crate) async fn join(&self, parts: &[Part]) -> Result<Extent> {
+        let size = parts.iter().map(|it| it.size).fold(0, u64::saturating_add);
+        Ok(Extent { size, depth: 2, ..self.clone().store(wire::encode(&parts)).await? })
     }
 
     /// Protects all of the extent from garbage collection while this session lasts.
@@ -69,7 +73,15 @@ impl Client {
         self.call(Call::Pin { session: self.session.id, extent }).await.map(drop)
     }
 
-    pub(crate) async fn children(&self, extent: Extent) -> Result<Vec<Extent>> {
+    /// Content that was not uploaded in parts has one.
+    pub(crate) async fn parts(&self, content: &Content) -> Result<Vec<Part>> {
+        if content.multipart.is_none() {
+            return Ok(vec![content.extent.part(content.checksum.clone().map(|it| it.value))]);
+        }
+        content.extent.parts(&self.load(content.extent).await?)
+    }
+
+    async fn children(&self, extent: Extent) -> Result<Vec<Extent>> {
         extent.children(&self.load(extent).await?)
     }
 

@@ -58,6 +58,17 @@ impl Client {
         self.get(Row::bucket(&self.name)).await?.ok_or_else(error::no_bucket)
     }
 
+    /// Saves a write the round trip to a quorum. Only a change through another gateway can be missing.
+    pub(crate) async fn recent_bucket(&self) -> Result<Bucket> {
+        let query = Query::Get(vec![Row::bucket(&self.name)]);
+        if let Reply::Values(_, mut values) = self.call(Call::Query { seen: Some(0), query }).await?
+            && let Some(bucket) = decode(values.pop().flatten())?
+        {
+            return Ok(bucket);
+        }
+        self.bucket().await
+    }
+
     pub(crate) async fn object(&self, key: &str, version: Version) -> Result<(Bucket, Option<Object>)> {
         let (bucket, head) = self.with_bucket::<Head>(Row::head(&self.name, key)).await?;
         let object = match head.and_then(|head| Some((head.sequence_of(version)?, head.object))) {

@@ -11,7 +11,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering::SeqCst},
+        atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
     },
     time::Duration,
 };
@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use crate::{
-    Backend, Call, Cell, Data, Members, Message, Node, Reply, Result,
+    Backend, Call, Cell, Data, Members, Message, Node, Reply, Result, Row,
     client::Client,
     error::{self, ensure},
     lifecycle,
@@ -69,6 +69,8 @@ pub struct Gateway {
     sessions: Mutex<BTreeMap<u64, Session>>,
     /// Replicas to send [`Message::Check`], and whether each has missed a chunk.
     hints: Arc<Mutex<BTreeMap<Node, bool>>>,
+    /// A log index after this gateway's start and its last change of settings, or 0. No read is older.
+    settled: AtomicU64,
     has_garbage: AtomicBool,
     rules_changed: Notify,
     upload_ended: Notify,
@@ -85,7 +87,7 @@ impl Gateway {
     /// The gateway works while the returned future is polled.
     pub fn new(cell: Arc<dyn Cell>, dedicated: Option<String>) -> (Arc<Self>, BoxFuture<'static, ()>) {
         let (queue, jobs) = mpsc::channel(QUEUED_MAX);
-        let (limits, sessions, hints, has_garbage, rules_changed, upload_ended) = Default::default();
+        let (limits, sessions, hints, settled, has_garbage, rules_changed, upload_ended) = Default::default();
         let this = Arc::new(Self {
             cell,
             dedicated,
@@ -93,6 +95,7 @@ impl Gateway {
             queue,
             sessions,
             hints,
+            settled,
             has_garbage,
             rules_changed,
             upload_ended,
@@ -123,6 +126,7 @@ impl Gateway {
 
     async fn mutate(&self, session: u64, pins: usize, bucket: String, mutation: Mutation) -> Result<Reply> {
         let (done, outcome) = oneshot::channel();
+        let configures = matches!(mutation, Mutation::Create(_) | Mutation::Configure(_));
         {
             // Queued under the lock, so that a fence that does not see this session comes after its commit.
             let sessions = lock(&self.sessions);
@@ -134,7 +138,16 @@ impl Gateway {
         }
         let object = outcome.await.map_err(|_| error::unavailable("The bucket's gateway stopped."))??;
         lock(&self.sessions).entry(session).and_modify(|it| it.is_uncommitted = false);
+        if configures {
+            self.settle().await?;
+        }
         Ok(Reply::Mutated(object.map(Box::new)))
+    }
+
+    async fn settle(&self) -> Result {
+        let (index, _) = self.cell.get(None, vec![Row::root()]).await?;
+        self.settled.fetch_max(index, SeqCst);
+        Ok(())
     }
 
     fn pin(&self, id: u64, extent: Extent, is_new: bool) -> Result {
@@ -193,7 +206,12 @@ impl Backend for Gateway {
     fn call(&self, call: Call) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
             match call {
-                Call::Query { seen, query } => self.cell.query(seen, query).await,
+                Call::Query { seen, query } => {
+                    if seen == Some(0) && self.settled.load(SeqCst) == 0 {
+                        self.settle().await?;
+                    }
+                    self.cell.query(seen.map(|seen| seen.max(self.settled.load(SeqCst))), query).await
+                }
                 Call::Mutate { session, pins, bucket, mutation } => self.mutate(session, pins, bucket, *mutation).await,
                 Call::Store { session, data } => self.store(session, data).await.map(Reply::Stored),
                 Call::Pin { session, extent } => self.pin(session, extent, false).map(|()| Reply::Done),

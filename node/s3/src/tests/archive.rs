@@ -17,7 +17,7 @@ impl World {
         }
     }
 
-    async fn import(&self, archive: &[u8]) -> Option<String> {
+    pub(super) async fn import(&self, archive: &[u8]) -> Option<String> {
         import(self.gateway(0), None, Box::pin(Cursor::new(archive.to_vec()))).await.err().map(|it| it.to_string())
     }
 }

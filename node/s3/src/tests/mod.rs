@@ -1,7 +1,9 @@
 //! Races and faults that a test on real daemons cannot time. Those tests are in `cli/tests`.
 
+mod answers;
 mod archive;
 mod history;
+mod user;
 mod world;
 
 use std::{fs, time::Duration};
