@@ -1,4 +1,4 @@
-"""The S3 API on a running mesh. Needs photos.json, reader.json, tenant.json and stranger.json."""
+"""The S3 API on a running mesh. Needs photos.json, reader.json, backup.json, tenant.json and stranger.json."""
 
 import base64
 import hashlib
@@ -175,6 +175,25 @@ class Access(unittest.TestCase):
             {"photos", "vault"}, {it["Name"] for it in Bucket("tenant.json").s3.list_buckets()["Buckets"]}
         )
 
+    def test_a_put_only_key(self) -> None:
+        backup = Bucket("backup.json")
+        backup.s3.upload_fileobj(io.BytesIO(DATA), "photos", "nightly/a")
+        self.assertTrue(PHOTOS.read("nightly/a") == DATA)
+        codes = [code(it, Key="nightly/a") for it in [backup.get_object, backup.delete_object]]
+        self.assertEqual({*codes, code(backup.put_object, Key="a"), code(backup.list_objects)}, {"AccessDenied"})
+
+    def test_a_deny_goes_by_what_the_edge_saw(self) -> None:
+        bucket, claims = created("guarded"), {"X-Forwarded-For": "10.0.0.1", "X-Forwarded-Proto": "https"}
+        for condition, expected in [
+            ({"NotIpAddress": {"aws:SourceIp": "10.0.0.0/8"}}, 403),
+            ({"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}}, 200),
+            ({"Bool": {"aws:SecureTransport": "false"}}, 403),
+        ]:
+            deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*", "Condition": condition}
+            bucket.put_bucket_policy(Policy=json.dumps({"Statement": [deny]}))
+            headers = bucket.sign("PUT", "/guarded/a") | claims
+            self.assertEqual(bucket.plain("PUT", "/guarded/a", b"", headers).status, expected)
+
     def test_presigned_urls_and_virtual_hosts(self) -> None:
         url = PHOTOS.presign("PUT", "signed")
         self.assertEqual(PHOTOS.plain("PUT", url, b"1").code, "200")
@@ -219,10 +238,6 @@ class Access(unittest.TestCase):
             "Resource": "arn:aws:s3:::public/open/*",
         }
         bucket.put_bucket_policy(Policy=json.dumps({"Statement": [allow]}))
-        self.assertEqual(
-            code(bucket.put_bucket_policy, Policy=json.dumps({"Statement": allow | {"Effect": "Deny"}})),
-            "NotImplemented",
-        )
         self.assertEqual(
             [bucket.plain("GET", it, b"", host).status for it in ["/open/a", "/b", "/c", "/"]], [200, 200, 403, 403]
         )

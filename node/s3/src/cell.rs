@@ -64,6 +64,11 @@ pub trait Cell: Send + Sync + 'static {
         Box::pin(async { Err(s3_error!(NotImplemented, "This cell cannot capture its index.")) })
     }
 
+    /// The newest format of the index that all voters accept.
+    fn format(&self) -> u32 {
+        1
+    }
+
     fn members(&self) -> Members;
 
     /// This node, whose replica verifies what it reads, so that its chunks need no second hash.

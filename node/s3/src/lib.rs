@@ -17,6 +17,8 @@ mod wire;
 mod model;
 mod checksum;
 mod lifecycle;
+mod action;
+mod rights;
 mod policy;
 mod status;
 pub mod archive;
@@ -28,7 +30,9 @@ pub use api::{Body, Credential, Endpoint, REGION, access_key_id, error_response,
 pub use cell::{Cell, Members, Node, Row, Value};
 pub use error::{Error, Result};
 pub use gateway::{Gateway, INDEX_BYTES_MAX, Limits};
+pub use model::FORMAT as INDEX_FORMAT;
 pub use replica::{Health, Replica, Snapshot};
+pub use rights::{Right, Rights};
 pub use s3s::path::check_bucket_name as is_bucket_name;
 pub use status::{Summary, summarise};
 pub use wire::{Backend, Call, Data, MESSAGE_BYTES_MAX, Message, Reply};
@@ -41,7 +45,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         wire::decode::<Call>(bytes).is_ok(),
         wire::decode::<Message>(bytes).is_ok(),
         wire::decode::<Reply>(bytes).is_ok(),
-        policy::Policy::parse("bucket", bytes).is_ok(),
+        policy::fuzz(bytes),
         api::fuzz(bytes),
         archive::is_record(bytes),
         replica::is_history(bytes),

@@ -21,7 +21,8 @@ use crate::{
     wire,
 };
 
-pub(crate) const FORMAT: u32 = 1;
+/// The newest format of the index. A cell stays at 1 until a bucket needs something that older nodes must not ignore.
+pub const FORMAT: u32 = 2;
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
 /// The row that every commit swaps, which makes commits serial across gateways.
@@ -57,7 +58,7 @@ pub struct Bucket {
 
 #[derive(Clone, Debug, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[cbor(index_only)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub enum Document {
     #[n(0)]
     Cors,
@@ -69,6 +70,14 @@ pub enum Document {
     Policy,
     #[n(4)]
     Lock,
+    /// Empty. It marks format 2 for readers: an older node cannot decode the row, and so cannot serve the bucket.
+    #[n(5)]
+    Upgraded,
+    #[n(6)]
+    PublicAccessBlock,
+    /// Empty. It stands for the ACL `public-read-write`.
+    #[n(7)]
+    PublicWrite,
 }
 
 #[derive(Clone, Debug, Copy, Default, Encode, Decode)]
@@ -308,6 +317,10 @@ impl Root {
 impl Bucket {
     pub(crate) fn document<T: for<'x> s3s::xml::Deserialize<'x>>(&self, kind: Document) -> Result<Option<T>> {
         self.documents.get(&kind).map(wire::from_xml).transpose()
+    }
+
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.documents.contains_key(&Document::Upgraded)
     }
 
     pub(crate) fn has_lock(&self) -> bool {

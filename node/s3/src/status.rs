@@ -44,7 +44,7 @@ pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>
             index_bytes: root.index_bytes,
             index_limit_bytes: INDEX_BYTES_MAX,
             versioning: bucket.versioning.map_or("off", |on| if on { "enabled" } else { "suspended" }).into(),
-            public: Policy::of(&name, &bucket).is_public(),
+            public: Policy::of(&name, &bucket)?.exposes(&bucket),
             object_lock: bucket.has_lock(),
             bucket: name,
         });

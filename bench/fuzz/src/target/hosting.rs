@@ -196,6 +196,7 @@ fn bucket(bytes: &[u8]) {
 
 fn bucket_seeds() -> Seeds {
     let policy = br#"{"Statement": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
+        "Condition": {"StringNotLike": {"s3:prefix": "*a?c"}, "IpAddress": {"aws:SourceIp": "10.0.0.0/8"}},
         "Resource": "arn:aws:s3:::bucket/a*"}}"#;
     let form = b"--b\r\nContent-Disposition: form-data; name=\"AWSAccessKeyId\"\r\n\r\nBK\r\n\
         --b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a\"\r\n\r\n";

@@ -65,7 +65,7 @@ pub(crate) async fn attach(account: Account<'_>, bucket: &Attachment, package: &
     });
     let (id, secret) = match existing {
         Some(key) => key,
-        None => storage.add_key(&bucket.name, &label, bucket.read_only).await?,
+        None => storage.add_key(&bucket.name, &label, bucket.read_only, None).await?,
     };
     let secrets = [
         (KEY_ID, id),

@@ -45,7 +45,7 @@ impl Settings {
         let name = &self.name;
         let pool = account.check_name(name).await?;
         let storage = self.found(account).await?;
-        let (id, secret) = storage.add_key(name, "default", false).await?;
+        let (id, secret) = storage.add_key(name, "default", false, None).await?;
         keys::show(
             account.control.say,
             storage.endpoint(report::FIRST_CERTIFICATE_MAX).await?,

@@ -4,13 +4,20 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bocage_node::hosting::buckets::{
     POOL,
-    keys::{self, Key, KeyId, Scope},
+    keys::{self, Key, KeyId, Keyring, Scope},
 };
-use bocage_protocol::id::NodeId;
+use bocage_protocol::{cell::state::RULES_OF_INDEX_2, id::NodeId};
+use bocage_s3::Rights;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::{Account, create::Settings, endpoint, storage::Storage};
+use super::{
+    Account,
+    access::{self, Access},
+    create::Settings,
+    endpoint,
+    storage::Storage,
+};
 use crate::{
     failure::{Exit, Failure},
     say::{self, Say},
@@ -54,9 +61,8 @@ pub(crate) struct Create {
     /// With your first tenant-wide key: accept fewer than three copies while the mesh has too few operators
     #[arg(long)]
     allow_degraded: bool,
-    /// Deny all writes
-    #[arg(long)]
-    read_only: bool,
+    #[command(flatten)]
+    access: Access,
     /// What the key is for
     #[arg(long, default_value = "unnamed")]
     name: String,
@@ -82,8 +88,19 @@ impl Create {
             return Err(Failure::new(Exit::Usage, "bucket", format!("{POOL} is not one bucket"))
                 .next("name a bucket, or pass --tenant"));
         }
-        let storage = account.bucket(bucket).await?;
-        let (id, secret) = storage.add_key(bucket, &self.name, self.read_only).await?;
+        let (rights, storage) = (self.access.rights()?, account.bucket(bucket).await?);
+        if rights.is_some()
+            && account.control.app_status(storage.cell).await?.cells.iter().any(|it| it.rules < RULES_OF_INDEX_2)
+        {
+            return Err(Failure::new(
+                Exit::Failed,
+                "unsupported",
+                "some of the bucket's voters are too old for key rights",
+            )
+            .next("ask their operators to upgrade"));
+        }
+        let read_only = rights.as_ref().map_or(self.access.read_only, Rights::is_read_only);
+        let (id, secret) = storage.add_key(bucket, &self.name, read_only, rights).await?;
         show(account.control.say, storage.endpoint(Duration::ZERO).await?, Some(bucket), &id, &secret);
         Ok(())
     }
@@ -114,7 +131,7 @@ impl Create {
         };
         let (id, key) = (
             keys::tenant_key_id(account.tenant.id(), &secret),
-            Key::new(self.name, self.read_only, Scope::Tenant(sealed)),
+            Key::new(self.name, self.access.read_only, Scope::Tenant(sealed)),
         );
         pool.change_keys(|keys| drop(keys.keys.insert(id.clone(), key.clone()))).await?;
         link(&pool, &account.all().await?).await?;
@@ -134,10 +151,20 @@ impl Create {
 
 impl Storage<'_> {
     /// Returns the id and the secret.
-    pub(super) async fn add_key(&self, bucket: &str, name: &str, read_only: bool) -> Result<(String, String), Failure> {
+    pub(super) async fn add_key(
+        &self,
+        bucket: &str,
+        name: &str,
+        read_only: bool,
+        rights: Option<Rights>,
+    ) -> Result<(String, String), Failure> {
         let (id, secret) = (keys::bucket_key_id(self.account.tenant.id(), &self.app), keys::new_secret());
         let key = Key::new(name.into(), read_only, Scope::Bucket { bucket: bucket.into(), secret: secret.clone() });
-        self.change_keys(|keys| drop(keys.keys.insert(id.clone(), key.clone()))).await?;
+        let add = |keys: &mut Keyring| {
+            keys.keys.insert(id.clone(), key.clone());
+            keys.rights.extend(rights.clone().map(|it| (id.clone(), it)));
+        };
+        self.change_keys(add).await?;
         Ok((id, secret))
     }
 }
@@ -161,7 +188,7 @@ impl Account<'_> {
         pool: &Storage<'_>,
         is_revoked: impl Fn(&str) -> bool,
     ) -> Result<(), Failure> {
-        let revoke = |keys: &mut keys::Keys| keys.keys.retain(|id, key| key.gateways().is_none() || !is_revoked(id));
+        let revoke = |keys: &mut Keyring| keys.keys.retain(|id, key| key.gateways().is_none() || !is_revoked(id));
         let mut result = pool.change_keys(revoke).await;
         for name in pool.keys().await?.linked {
             result = result.and(match self.storage(&name).await {
@@ -180,7 +207,7 @@ async fn revoke(account: Account<'_>, id: &str) -> Result<(), Failure> {
     };
     let key = KeyId::parse(id).filter(|key| key.tenant == account.tenant.id()).ok_or_else(unknown)?;
     let storage = account.storage(&key.app).await?.ok_or_else(unknown)?;
-    if !storage.keys().await?.keys.contains_key(id) && !gather(&account.all().await?).await?.contains_key(id) {
+    if !storage.keys().await?.keys.contains_key(id) && !gather(&account.all().await?).await?.keys.contains_key(id) {
         return Err(unknown());
     }
     if key.is_tenant_wide {
@@ -192,23 +219,26 @@ async fn revoke(account: Account<'_>, id: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn gather(cells: &[Storage<'_>]) -> Result<BTreeMap<String, Key>, Failure> {
-    let mut all = BTreeMap::new();
+async fn gather(cells: &[Storage<'_>]) -> Result<Keyring, Failure> {
+    let mut all = Keyring::default();
     for storage in cells {
-        all.extend(storage.keys().await?.keys);
+        let Keyring { keys, rights, .. } = storage.keys().await?;
+        all.keys.extend(keys);
+        all.rights.extend(rights);
     }
     Ok(all)
 }
 
 async fn list(account: Account<'_>, bucket: Option<&str>) -> Result<(), Failure> {
     let cells = if let Some(name) = bucket { vec![account.bucket(name).await?] } else { account.all().await? };
-    let mut all = gather(&cells).await?;
+    let Keyring { keys: mut all, rights, .. } = gather(&cells).await?;
     all.retain(|_, key| key.bucket().zip(bucket).is_none_or(|(own, wanted)| own == wanted));
     let as_json = |(id, key): (&String, &Key)| {
         let gateways: Vec<_> = key.gateways().into_iter().flat_map(BTreeMap::keys).map(NodeId::to_string).collect();
         json!({
             "access_key_id": id, "name": key.name, "bucket": key.bucket(), "read_only": key.read_only,
             "gateways": gateways, "created_ms": key.created_ms,
+            "allow": rights.get(id).map(|it| &it.allowed), "prefixes": rights.get(id).map(|it| &it.prefixes),
         })
     };
     let rows = all.iter().map(|(id, key)| {
@@ -216,7 +246,7 @@ async fn list(account: Account<'_>, bucket: Option<&str>) -> Result<(), Failure>
         [
             key.bucket().unwrap_or("(all)").into(),
             say::printable(&key.name),
-            access.into(),
+            rights.get(id).map_or_else(|| access.into(), access::describe),
             say::time(key.created_ms),
             id.clone(),
         ]

@@ -4,6 +4,7 @@ pub(crate) mod attach;
 mod create;
 mod endpoint;
 mod keys;
+mod access;
 mod restore;
 mod retention;
 mod snapshots;

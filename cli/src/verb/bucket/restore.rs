@@ -1,6 +1,6 @@
 //! Fills a new bucket from an archive, and gives it its keys.
 
-use bocage_node::hosting::buckets::{POOL, keys::Keys};
+use bocage_node::hosting::buckets::{POOL, keys::Keyring};
 use bocage_protocol::id::CellId;
 use bocage_task::bridge::Reader;
 
@@ -43,10 +43,14 @@ impl Account<'_> {
 
     /// Tenant-wide keys come from today's pool and not from `secrets`, because they are sealed to particular nodes.
     pub(crate) async fn restore_keys(self, name: &str, secrets: &[(String, Vec<u8>)]) -> Result<(), Failure> {
-        let (storage, mut old) =
-            (self.bucket(name).await?, Keys::of(&secrets.iter().cloned().collect()).unwrap_or_default().keys);
+        let storage = self.bucket(name).await?;
+        let Keyring { keys: mut old, rights, .. } = Keyring::of(&secrets.iter().cloned().collect()).unwrap_or_default();
         old.retain(|_, key| key.bucket().is_some());
-        storage.change_keys(|keys| keys.keys.extend(old.clone())).await?;
+        let restore = |keys: &mut Keyring| {
+            keys.keys.extend(old.clone());
+            keys.rights.extend(rights.clone());
+        };
+        storage.change_keys(restore).await?;
         self.control.say.step(match name {
             POOL => "Tenant-wide keys are not restored. Create one: bocage bucket keys create --tenant".into(),
             _ if old.is_empty() => format!("It needs a new key: bocage bucket keys create {name}"),

@@ -166,7 +166,7 @@ impl Restore {
             if self.from.is_some() { Ok(()) } else { corroborate(control, held, digest, &all).await }
         };
         loaded.await.map_err(|it| it.next(format!("run `bocage bucket rm {to}`, and choose a copy with --from")))?;
-        let (id, secret) = storage.add_key(to, "default", false).await?;
+        let (id, secret) = storage.add_key(to, "default", false, None).await?;
         keys::show(control.say, storage.endpoint(Duration::ZERO).await?, Some(to), &id, &secret);
         match pool {
             Some(pool) => keys::link(&pool, &[storage]).await,

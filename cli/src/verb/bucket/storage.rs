@@ -4,12 +4,9 @@ use std::time::{Duration, Instant};
 
 use bocage_node::{
     control::api::App,
-    hosting::buckets::{
-        POOL, Status,
-        keys::{Keys, SECRET},
-    },
+    hosting::buckets::{POOL, Status, keys::Keyring},
 };
-use bocage_protocol::{cell::rollout::Intent, codec, id::CellId};
+use bocage_protocol::{cell::rollout::Intent, id::CellId};
 
 use crate::{
     changes::Changes,
@@ -117,18 +114,18 @@ impl Storage<'_> {
         })
     }
 
-    pub(super) async fn keys(&self) -> Result<Keys, Failure> {
+    pub(super) async fn keys(&self) -> Result<Keyring, Failure> {
         self.decrypt(&secrets::set::before(&secrets::set::sealed(self.account.control, self.cell).await?)?)
     }
 
-    fn decrypt(&self, sealed: &bocage_protocol::cell::Secrets) -> Result<Keys, Failure> {
-        Keys::of(&secrets::decrypt(self.account.tenant, &self.app, sealed)?).map_err(|error| {
+    fn decrypt(&self, sealed: &bocage_protocol::cell::Secrets) -> Result<Keyring, Failure> {
+        Keyring::of(&secrets::decrypt(self.account.tenant, &self.app, sealed)?).map_err(|error| {
             Failure::new(Exit::Failed, "other-version", error.to_string()).next("upgrade the bocage CLI")
         })
     }
 
     /// Returns once every gateway has the new keys.
-    pub(super) async fn change_keys(&self, change: impl Fn(&mut Keys)) -> Result<(), Failure> {
+    pub(super) async fn change_keys(&self, change: impl Fn(&mut Keyring)) -> Result<(), Failure> {
         let changed = |mut keys| {
             change(&mut keys);
             keys
@@ -136,7 +133,7 @@ impl Storage<'_> {
         let before = self.keys().await?;
         if changed(before.clone()) != before {
             secrets::update(self.account.control, self.account.tenant, self.cell, Intent::default(), |sealed| {
-                Ok([(SECRET.into(), codec::encode(&changed(self.decrypt(sealed)?)).to_vec())].into())
+                Ok(changed(self.decrypt(sealed)?).into_secrets())
             })
             .await?;
         }

@@ -82,13 +82,15 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
     let mesh = Demo::isolated(4);
     mesh.sh(CREATE);
     mesh.sh("bocage bucket keys create photos --read-only -o json >reader.json
+        bocage bucket keys create photos --allow put --prefix nightly/ -o json >backup.json
         bocage bucket keys create --tenant -o json >tenant.json
         bocage --key stranger.key bucket create photos -o json >stranger.json");
     mesh.python("-m api");
     mesh.sh(&format!("{CLIENTS}; set -a; eval \"$(bocage bucket create backups)\"; bash $PYTHONPATH/clients.sh"));
     assert_eq!(mesh.listing("reader.json", 3), "200");
     assert_eq!(mesh.listing("tenant.json", 3), "InvalidAccessKeyId", "the key names only the first node");
-    for file in ["reader.json", "tenant.json"] {
+    assert!(mesh.sh("bocage bucket keys list").contains("put in nightly/"));
+    for file in ["reader.json", "backup.json", "tenant.json"] {
         mesh.sh(&format!("bocage bucket keys revoke $(grep -oP 'B[KT]\\w{{60,}}' {file})"));
         assert_eq!(mesh.listing(file, 0), "InvalidAccessKeyId");
     }

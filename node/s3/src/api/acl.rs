@@ -1,30 +1,37 @@
-//! Public read, through ACLs and bucket policies.
+//! The ACLs that open a bucket or an object to everyone. No other tenant can be a grantee.
 
 use s3s::{S3Request, dto, s3_error};
 
-use super::{Api, get};
+use super::Api;
 use crate::{
     Data, Result,
     error::ensure,
     gateway::{Change, Setting},
     model::Document,
-    policy::Policy,
 };
 
 const EVERYONE: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
-const SUPPORTED: &str = "The only ACLs are private and public-read.";
+const SUPPORTED: &str = "The only ACLs are private, public-read and, for a bucket, public-read-write.";
+pub(super) const PUBLIC_WRITE: &str = "public-read-write";
 
 pub(super) fn is_public(canned: Option<&str>) -> Result<bool> {
     match canned {
         // A bucket's owner owns all of its objects.
         None | Some("private" | "bucket-owner-read" | "bucket-owner-full-control") => Ok(false),
         Some("public-read") => Ok(true),
-        Some(_) => Err(s3_error!(NotImplemented, "{SUPPORTED}")),
+        Some(PUBLIC_WRITE | "authenticated-read" | "aws-exec-read" | "log-delivery-write") => {
+            Err(s3_error!(NotImplemented, "{SUPPORTED}"))
+        }
+        Some(other) => Err(s3_error!(InvalidArgument, "{other:?} is not a canned ACL.")),
     }
 }
 
 impl Api {
-    fn grants(&self, is_public: bool) -> Vec<dto::Grant> {
+    pub(super) async fn allow_public_write<T: Default>(&self) -> Result<T> {
+        self.set_document(&self.client.name, Document::PublicWrite, Some(Data::default())).await
+    }
+
+    fn grants(&self, is_readable: bool, is_writable: bool) -> Vec<dto::Grant> {
         let grant = |kind, dto::Owner { display_name, id }, uri, permission| dto::Grant {
             grantee: Some(dto::Grantee {
                 display_name,
@@ -35,20 +42,26 @@ impl Api {
             }),
             permission: Some(dto::Permission::from_static(permission)),
         };
-        let public = is_public.then(|| grant("Group", dto::Owner::default(), Some(EVERYONE.into()), "READ"));
-        public.into_iter().chain([grant("CanonicalUser", self.owner(), None, "FULL_CONTROL")]).collect()
+        let public = [is_readable.then_some("READ"), is_writable.then_some("WRITE")].into_iter().flatten();
+        let public = public.map(|permission| grant("Group", dto::Owner::default(), Some(EVERYONE.into()), permission));
+        public.chain([grant("CanonicalUser", self.owner(), None, "FULL_CONTROL")]).collect()
     }
 
-    fn makes_public(&self, canned: Option<&str>, document: Option<dto::AccessControlPolicy>) -> Result<bool> {
-        let mut is_public = is_public(canned)?;
+    /// The canned ACL that the request's header or document amounts to.
+    fn canned_acl(&self, document: Option<dto::AccessControlPolicy>) -> Result<Option<&str>> {
+        let (mut reads, mut writes) = (false, false);
         for dto::Grant { grantee, permission } in document.and_then(|it| it.grants).unwrap_or_default() {
             let who = grantee.and_then(|it| it.uri.or(it.id));
-            let grant = who.as_deref().zip(permission.as_ref().map(dto::Permission::as_str));
-            let publishes = grant == Some((EVERYONE, "READ"));
-            ensure!(publishes || grant == Some((&self.endpoint.owner, "FULL_CONTROL")), NotImplemented, "{SUPPORTED}");
-            is_public |= publishes;
+            match who.as_deref().zip(permission.as_ref().map(dto::Permission::as_str)) {
+                Some((EVERYONE, "READ")) => reads = true,
+                Some((EVERYONE, "WRITE")) => writes = true,
+                grant => ensure!(grant == Some((&self.endpoint.owner, "FULL_CONTROL")), NotImplemented, "{SUPPORTED}"),
+            }
         }
-        Ok(is_public)
+        ensure!(reads || !writes, NotImplemented, "{SUPPORTED}");
+        let canned =
+            self.request.header("x-amz-acl").or(writes.then_some(PUBLIC_WRITE)).or(reads.then_some("public-read"));
+        self.target().check_acl(canned).map(|()| canned)
     }
 }
 
@@ -56,9 +69,10 @@ pub(super) async fn put_bucket_acl(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::PutBucketAclInput>,
 ) -> Result<dto::PutBucketAclOutput> {
-    let is_public =
-        api.makes_public(input.acl.as_ref().map(dto::BucketCannedACL::as_str), input.access_control_policy)?;
-    api.configure(&input.bucket, Setting::Public(is_public)).await
+    match api.canned_acl(input.access_control_policy)? {
+        Some(PUBLIC_WRITE) => api.allow_public_write().await,
+        canned => api.configure(&input.bucket, Setting::Public(is_public(canned)?)).await,
+    }
 }
 
 pub(super) async fn get_bucket_acl(
@@ -66,15 +80,15 @@ pub(super) async fn get_bucket_acl(
     S3Request { input, .. }: S3Request<dto::GetBucketAclInput>,
 ) -> Result<dto::GetBucketAclOutput> {
     let bucket = api.client(&input.bucket).bucket().await?;
-    Ok(dto::GetBucketAclOutput { grants: Some(api.grants(bucket.is_public)), owner: Some(api.owner()) })
+    let grants = api.grants(bucket.is_public, bucket.documents.contains_key(&Document::PublicWrite));
+    Ok(dto::GetBucketAclOutput { grants: Some(grants), owner: Some(api.owner()) })
 }
 
 pub(super) async fn put_object_acl(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::PutObjectAclInput>,
 ) -> Result<dto::PutObjectAclOutput> {
-    let is_public =
-        api.makes_public(input.acl.as_ref().map(dto::ObjectCannedACL::as_str), input.access_control_policy)?;
+    let is_public = is_public(api.canned_acl(input.access_control_policy)?)?;
     api.change(&input.bucket, input.key, input.version_id, Change::Public(is_public)).await?;
     Ok(dto::PutObjectAclOutput::default())
 }
@@ -83,42 +97,10 @@ pub(super) async fn get_object_acl(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::GetObjectAclInput>,
 ) -> Result<dto::GetObjectAclOutput> {
-    let (_, object) = get::find(&api.client(&input.bucket), &input.key, input.version_id.as_deref()).await?;
+    let object = api.target().found(input.version_id.as_deref())?;
     Ok(dto::GetObjectAclOutput {
-        grants: Some(api.grants(object.attributes.is_public)),
+        grants: Some(api.grants(object.attributes.is_public, false)),
         owner: Some(api.owner()),
         ..Default::default()
     })
-}
-
-pub(super) async fn put_bucket_policy(
-    api: &Api,
-    S3Request { input, .. }: S3Request<dto::PutBucketPolicyInput>,
-) -> Result<dto::PutBucketPolicyOutput> {
-    Policy::parse(&input.bucket, input.policy.as_bytes())?;
-    api.set_document(&input.bucket, Document::Policy, Some(Data(input.policy.into()))).await
-}
-
-pub(super) async fn get_bucket_policy(
-    api: &Api,
-    S3Request { input, .. }: S3Request<dto::GetBucketPolicyInput>,
-) -> Result<dto::GetBucketPolicyOutput> {
-    let policy = api.client(&input.bucket).bucket().await?.documents.remove(&Document::Policy);
-    let policy = policy.ok_or_else(|| s3_error!(NoSuchBucketPolicy, "The bucket has no policy."))?;
-    Ok(dto::GetBucketPolicyOutput { policy: Some(String::from_utf8_lossy(&policy.0).into()) })
-}
-
-pub(super) async fn delete_bucket_policy(
-    api: &Api,
-    S3Request { input, .. }: S3Request<dto::DeleteBucketPolicyInput>,
-) -> Result<dto::DeleteBucketPolicyOutput> {
-    api.set_document(&input.bucket, Document::Policy, None).await
-}
-
-pub(super) async fn get_bucket_policy_status(
-    api: &Api,
-    S3Request { input, .. }: S3Request<dto::GetBucketPolicyStatusInput>,
-) -> Result<dto::GetBucketPolicyStatusOutput> {
-    let is_public = Some(Policy::of(&input.bucket, &api.client(&input.bucket).bucket().await?).is_public());
-    Ok(dto::GetBucketPolicyStatusOutput { policy_status: Some(dto::PolicyStatus { is_public }) })
 }

@@ -51,7 +51,9 @@ pub(super) async fn create_bucket(
         NotImplemented,
         "Directory buckets and ownership controls are not supported."
     );
-    let is_public = acl::is_public(input.acl.as_ref().map(dto::BucketCannedACL::as_str))?;
+    let canned = api.request.header("x-amz-acl");
+    let is_writable = canned == Some(acl::PUBLIC_WRITE);
+    let is_public = is_writable || acl::is_public(canned)?;
     let mut bucket = Bucket { is_public, versioning: has_lock.then_some(true), ..Bucket::default() };
     if has_lock {
         bucket.documents.insert(Document::Lock, lock::configuration(None)?);
@@ -59,8 +61,12 @@ pub(super) async fn create_bucket(
     let existing = client.get::<Bucket>(Row::bucket(&input.bucket)).await?;
     ensure!(existing.is_some() || api.key()?.bucket.is_none(), AccessDenied, "CreateBucket needs a tenant-wide key.");
     // Creating one's own bucket again succeeds in us-east-1, and tools rely on that.
-    if existing.is_none_or(|it| it.is_public != is_public || (has_lock && !it.has_lock())) {
+    let acl = |it: &Bucket| (it.is_public, it.documents.contains_key(&Document::PublicWrite));
+    if existing.is_none_or(|it| acl(&it) != (is_public, is_writable) || (has_lock && !it.has_lock())) {
         client.mutate(Mutation::Create(bucket)).await?;
+        if is_writable {
+            api.allow_public_write::<()>().await?;
+        }
     }
     Ok(dto::CreateBucketOutput { location: Some(format!("/{}", input.bucket)) })
 }

@@ -4,18 +4,21 @@ use s3s::{S3Request, dto, s3_error};
 
 use super::{
     Api,
+    access::{Attempt, Target},
     attributes::attributes,
-    get::{self, Conditions},
+    get::Conditions,
     multipart, put,
 };
 use crate::{
     Result,
+    action::Action,
     checksum::{Algorithm, fields},
     client::{Client, OBJECT_BYTES_MAX},
     error::{self, ensure},
     gateway::Mutation,
     lifecycle::Rules,
-    model::{Attributes, Content, Object},
+    model::{Attributes, Content, Object, Version},
+    policy::Policy,
 };
 
 struct Source {
@@ -58,7 +61,7 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
         parsed.transpose().map_err(|_| s3_error!(InvalidArgument, "Invalid {name} header."))
     };
     let (client, condition) = (api.client(&input.bucket), put::condition(etag("if-match")?, etag("if-none-match")?));
-    let rules = Rules::of(&client.recent_bucket().await?)?;
+    let rules = Rules::of(&api.target().bucket)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let content = source
         .copy(&client, None, algorithm.or(source.object.content.checksum.as_ref().map(|it| it.algorithm)))
@@ -112,9 +115,12 @@ impl Source {
         let dto::CopySource::Bucket { bucket, key, version_id } = source else {
             return Err(s3_error!(NotImplemented, "Access points are not supported."));
         };
-        api.key()?.check_bucket(bucket)?;
-        let client = api.endpoint.client(bucket);
-        let (_, object) = get::find(&client, key, version_id.as_deref()).await?;
+        api.key().map_or(Ok(()), |key| key.check_bucket(bucket))?;
+        let (client, version) = (api.endpoint.client(bucket), version_id.as_deref());
+        let (bucket, object) = client.object(key, Version::parse(version)?).await?;
+        let target = Target { operation: "get_object", policy: Policy::of(&client.name, &bucket)?, bucket, object };
+        api.check(&target, Attempt { action: Action::GetObject, key, version, tags: None })?;
+        let object = target.found(version)?;
         if conditions.is_modified(&object.content)? { Ok(Self { client, object }) } else { Err(error::precondition()) }
     }
 

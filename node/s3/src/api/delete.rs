@@ -3,11 +3,11 @@
 use futures::{StreamExt as _, stream};
 use s3s::{S3Request, dto};
 
-use super::Api;
+use super::{Api, access::Attempt};
 use crate::{
     Result,
+    action::Action,
     cell::ROWS_MAX,
-    client::Client,
     error::ensure,
     gateway::{Condition, Mutation},
     model::{self, Version},
@@ -27,7 +27,7 @@ pub(super) async fn delete_object(
         last_modified_time: input.if_match_last_modified_time,
         size: input.if_match_size,
     };
-    let deleted = delete(&api.client(&input.bucket), target, input.bypass_governance_retention == Some(true)).await?;
+    let deleted = delete(api, target, input.bypass_governance_retention == Some(true)).await?;
     Ok(dto::DeleteObjectOutput {
         delete_marker: deleted.delete_marker,
         version_id: deleted.version_id.or(deleted.delete_marker_version_id),
@@ -39,11 +39,10 @@ pub(super) async fn delete_objects(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::DeleteObjectsInput>,
 ) -> Result<dto::DeleteObjectsOutput> {
-    let (client, bypass) = (&api.client(&input.bucket), input.bypass_governance_retention == Some(true));
+    let bypass = input.bypass_governance_retention == Some(true);
     let dto::Delete { objects, quiet } = input.delete;
     ensure!((1..=DELETES_MAX).contains(&objects.len()), MalformedXML, "Name 1 to {DELETES_MAX} objects.");
-    client.bucket().await?;
-    let each = |target: dto::ObjectIdentifier| async move { (delete(client, target.clone(), bypass).await, target) };
+    let each = |target: dto::ObjectIdentifier| async move { (delete(api, target.clone(), bypass).await, target) };
     let (mut results, mut deleted, mut errors) =
         (stream::iter(objects).map(each).buffered(ROWS_MAX), Vec::new(), Vec::new());
     while let Some((result, dto::ObjectIdentifier { key, version_id, .. })) = results.next().await {
@@ -64,8 +63,11 @@ pub(super) async fn delete_objects(
     })
 }
 
-async fn delete(client: &Client, target: dto::ObjectIdentifier, bypass: bool) -> Result<dto::DeletedObject> {
+async fn delete(api: &Api, target: dto::ObjectIdentifier, bypass: bool) -> Result<dto::DeletedObject> {
     let dto::ObjectIdentifier { key, version_id, e_tag, last_modified_time, size } = target;
+    let attempt = Attempt { action: Action::DeleteObject, key: &key, version: version_id.as_deref(), tags: None };
+    api.check(api.target(), attempt)?;
+    let bypass = bypass && api.may_bypass(&key, attempt.version);
     let condition = Condition {
         matches: e_tag.map(dto::ETag::into_value),
         size,
@@ -73,7 +75,7 @@ async fn delete(client: &Client, target: dto::ObjectIdentifier, bypass: bool) ->
         ..Condition::default()
     };
     let version = Version::parse(version_id.as_deref())?;
-    let object = client.mutate(Mutation::Delete { key: key.clone(), version, condition, bypass }).await?;
+    let object = api.client.mutate(Mutation::Delete { key: key.clone(), version, condition, bypass }).await?;
     let marker = object.filter(|it| it.is_marker).map(|it| it.version_id());
     Ok(dto::DeletedObject {
         delete_marker: marker.is_some().then_some(true),

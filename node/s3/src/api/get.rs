@@ -6,15 +6,13 @@ use futures::TryStreamExt as _;
 use http::{HeaderMap, StatusCode};
 use s3s::{S3Request, dto, s3_error, xml::SerializeContent as _};
 
-use super::{Api, list::page_size, lock, request::CONTENT_HEADERS, set, text};
+use super::{Api, access::Target, list::page_size, lock, request::CONTENT_HEADERS, set, text};
 use crate::{
     Result,
     checksum::{Checksum, fields},
-    client::Client,
     error::{self, ensure},
     lifecycle::Rules,
-    model::{self, Bucket, Content, Object, Part, Version},
-    policy::Policy,
+    model::{self, Content, Object, Part, Version},
 };
 
 /// The conditional headers of a read, or of a copy's source.
@@ -34,11 +32,8 @@ macro_rules! convert {
 
 pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput>) -> Result<dto::GetObjectOutput> {
     let (client, version) = (api.client(&request.input.bucket), Version::parse(request.input.version_id.as_deref())?);
-    let (bucket, object) = client.object(&request.input.key, version).await?;
-    if api.request.signer.is_none() {
-        check_public(&request, &bucket, object.as_ref())?;
-    }
-    let (object, input) = (existing(object, version)?, request.input);
+    let (bucket, input) = (&api.target().bucket, request.input);
+    let object = api.target().found(input.version_id.as_deref())?;
     let conditions = Conditions {
         matches: input.if_match,
         none_match: input.if_none_match,
@@ -63,7 +58,7 @@ pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput
         content_range: part.filter(|it| !it.is_empty()).map(|it| format!("bytes {}-{}/{size}", it.start, it.end - 1)),
         parts_count: input.part_number.and(content.multipart).map(|(_, count)| count.into()),
         version_id: bucket.versioning.map(|_| object.version_id()),
-        expiration: Rules::of(&bucket)?.header(&input.key, &object).filter(|_| version == Version::Current),
+        expiration: Rules::of(bucket)?.header(&input.key, &object).filter(|_| version == Version::Current),
         ..describe(object)
     };
     if input.checksum_mode.is_some() && (range == (0..size) || part_checksum.is_some()) {
@@ -97,7 +92,7 @@ pub(super) async fn get_object_attributes(
     S3Request { input, .. }: S3Request<dto::GetObjectAttributesInput>,
 ) -> Result<dto::GetObjectAttributesOutput> {
     let client = api.client(&input.bucket);
-    let (bucket, object) = find(&client, &input.key, input.version_id.as_deref()).await?;
+    let (bucket, object) = (&api.target().bucket, api.target().found(input.version_id.as_deref())?);
     let wants = |name| input.object_attributes.iter().any(|list| list.as_str().split(',').any(|it| it.trim() == name));
     let (content, mut checksum, mut object_parts) = (&object.content, dto::Checksum::default(), None);
     checksum.checksum_type = content.show_checksum(fields!(checksum));
@@ -146,11 +141,11 @@ pub(super) async fn get_object_attributes(
     Ok(output)
 }
 
-/// A version that is not a delete marker.
-pub(super) async fn find(client: &Client, key: &str, version: Option<&str>) -> Result<(Bucket, Object)> {
-    let version = Version::parse(version)?;
-    let (bucket, object) = client.object(key, version).await?;
-    Ok((bucket, existing(object, version)?))
+impl Target {
+    /// The version that the request names, unless it is a delete marker.
+    pub(super) fn found(&self, version: Option<&str>) -> Result<Object> {
+        existing(self.object.clone(), Version::parse(version)?)
+    }
 }
 
 fn existing(object: Option<Object>, version: Version) -> Result<Object> {
@@ -166,17 +161,6 @@ fn existing(object: Option<Object>, version: Version) -> Result<Object> {
     set(&mut headers, "x-amz-version-id", &object.version_id());
     error.set_headers(headers);
     Err(error)
-}
-
-fn check_public(request: &S3Request<dto::GetObjectInput>, bucket: &Bucket, object: Option<&Object>) -> Result {
-    let (input, policy) = (&request.input, Policy::of(&request.input.bucket, bucket));
-    let by_policy = input.version_id.is_none() && policy.may_read(&input.key);
-    ensure!(
-        by_policy || object.map_or(policy.lists, |it| it.attributes.is_public),
-        AccessDenied,
-        "The object is not public."
-    );
-    Ok(())
 }
 
 fn override_headers(api: &Api) -> Result {

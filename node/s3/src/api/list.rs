@@ -35,7 +35,7 @@ pub(super) fn page_size(wanted: Option<i32>) -> Result<usize> {
 }
 
 impl Listing {
-    async fn open(
+    fn open(
         client: &Client,
         rows: Row,
         delimiter: Option<String>,
@@ -44,7 +44,6 @@ impl Listing {
         encoding: Option<&dto::EncodingType>,
     ) -> Result<Self> {
         ensure!(encoding.is_none_or(|it| it.as_str() == "url"), InvalidArgument, "The only encoding type is url.");
-        client.bucket().await?;
         let mut listing = Self {
             prefix: rows.key.clone(),
             cursor: client.scan(rows, after.map(Into::into)),
@@ -164,8 +163,7 @@ pub(super) async fn list_objects(
     let (client, rows) = (api.client(&input.bucket), Row::head(&input.bucket, &input.prefix.unwrap_or_default()));
     let marker = input.marker.unwrap_or_default();
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())
-            .await?;
+        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())?;
     Ok(dto::ListObjectsOutput {
         contents: Some(listing.objects(Some(api.owner())).await?),
         name: Some(input.bucket),
@@ -197,8 +195,7 @@ pub(super) async fn list_objects_v2(
     };
     let after = input.continuation_token.as_ref().map(decode).transpose()?.max(input.start_after.clone());
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, after.as_deref(), input.max_keys, input.encoding_type.as_ref())
-            .await?;
+        Listing::open(&client, rows, input.delimiter, after.as_deref(), input.max_keys, input.encoding_type.as_ref())?;
     Ok(dto::ListObjectsV2Output {
         contents: Some(listing.objects((input.fetch_owner == Some(true)).then(|| api.owner())).await?),
         name: Some(input.bucket),
@@ -223,9 +220,8 @@ pub(super) async fn list_object_versions(
     let (client, rows) = (api.client(&input.bucket), Row::head(&input.bucket, &input.prefix.unwrap_or_default()));
     let (marker, id) = (input.key_marker.unwrap_or_default(), input.version_id_marker.unwrap_or_default());
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())
-            .await?;
-    let (has_history, mut found) = (client.bucket().await?.versioning.is_some(), Vec::new());
+        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())?;
+    let (has_history, mut found) = (api.target().bucket.versioning.is_some(), Vec::new());
     if !id.is_empty()
         && listing.shows(&marker)
         && let Some(head) = client.get::<Head>(Row::head(&input.bucket, &marker)).await?
@@ -289,8 +285,7 @@ pub(super) async fn list_multipart_uploads(
     let (client, rows) = (api.client(&input.bucket), Row::uploads(&input.bucket, &input.prefix.unwrap_or_default()));
     let (marker, after) = (input.key_marker.unwrap_or_default(), input.upload_id_marker.unwrap_or_default());
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_uploads, input.encoding_type.as_ref())
-            .await?;
+        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_uploads, input.encoding_type.as_ref())?;
     let mut rest: Vec<u64> = client.get(Row::uploads(&input.bucket, &marker)).await?.unwrap_or_default();
     rest.retain(|id| !after.is_empty() && listing.shows(&marker) && model::id(*id) > after);
     let (mut next, mut uploads) = (Some((marker.clone(), rest)), Vec::new());

@@ -2,7 +2,7 @@
 
 use s3s::{S3ErrorCode, S3Request, dto, s3_error};
 
-use super::{Api, get};
+use super::Api;
 use crate::{
     Data, Result,
     error::{self, ensure},
@@ -57,15 +57,9 @@ pub(super) fn hold_status(is_held: bool) -> dto::ObjectLockLegalHoldStatus {
     dto::ObjectLockLegalHoldStatus::from_static(if is_held { "ON" } else { "OFF" })
 }
 
-async fn read<T>(
-    api: &Api,
-    bucket: &str,
-    key: &str,
-    version: Option<String>,
-    field: fn(Attributes) -> Option<T>,
-) -> Result<T> {
-    let (bucket, object) = get::find(&api.client(bucket), key, version.as_deref()).await?;
-    bucket.require_lock()?;
+fn read<T>(api: &Api, version: Option<&str>, field: fn(Attributes) -> Option<T>) -> Result<T> {
+    let object = api.target().found(version)?;
+    api.target().bucket.require_lock()?;
     field(object.attributes).ok_or_else(|| s3_error!(NoSuchObjectLockConfiguration, "The object has no such lock."))
 }
 
@@ -98,7 +92,9 @@ pub(super) async fn put_object_retention(
 ) -> Result<dto::PutObjectRetentionOutput> {
     let dto::ObjectLockRetention { mode, retain_until_date } = input.retention.unwrap_or_default();
     let retention = retention(mode.as_ref().map(dto::ObjectLockRetentionMode::as_str), retain_until_date.as_ref())?;
-    let change = Change::Retention { retention, bypass: input.bypass_governance_retention == Some(true) };
+    let bypass =
+        input.bypass_governance_retention == Some(true) && api.may_bypass(&input.key, input.version_id.as_deref());
+    let change = Change::Retention { retention, bypass };
     api.change(&input.bucket, input.key, input.version_id, change).await?;
     Ok(dto::PutObjectRetentionOutput::default())
 }
@@ -107,7 +103,7 @@ pub(super) async fn get_object_retention(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::GetObjectRetentionInput>,
 ) -> Result<dto::GetObjectRetentionOutput> {
-    let retention = read(api, &input.bucket, &input.key, input.version_id, |it| it.retention).await?;
+    let retention = read(api, input.version_id.as_deref(), |it| it.retention)?;
     let retention = dto::ObjectLockRetention {
         mode: Some(mode(retention)),
         retain_until_date: Some(model::timestamp(retention.until_ms)),
@@ -131,7 +127,7 @@ pub(super) async fn get_object_legal_hold(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::GetObjectLegalHoldInput>,
 ) -> Result<dto::GetObjectLegalHoldOutput> {
-    let is_held = read(api, &input.bucket, &input.key, input.version_id, |it| it.legal_hold).await?;
+    let is_held = read(api, input.version_id.as_deref(), |it| it.legal_hold)?;
     Ok(dto::GetObjectLegalHoldOutput {
         legal_hold: Some(dto::ObjectLockLegalHold { status: Some(hold_status(is_held)) }),
     })

@@ -8,6 +8,7 @@ mod form;
 mod screen;
 mod dispatch;
 mod access;
+mod facts;
 mod reply;
 mod get;
 mod put;
@@ -19,12 +20,13 @@ mod buckets;
 mod attributes;
 mod tagging;
 mod acl;
+mod policy;
 mod lock;
 mod cors;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 
 use bocage_task::lock;
@@ -35,7 +37,7 @@ use s3s::{HttpResponse, s3_error, service::S3ServiceBuilder};
 
 pub use self::{form::peek_form, reply::error_response, signature::access_key_id};
 use self::{payload::Payload, request::Parsed};
-use crate::{Backend, Result, client::Client, error};
+use crate::{Backend, Result, Rights, client::Client, error};
 
 /// Clients assume this region when none is set. Signatures for any other are accepted too.
 pub const REGION: &str = "us-east-1";
@@ -63,7 +65,9 @@ pub struct Endpoint {
 /// The handlers of one request.
 struct Api {
     endpoint: Arc<Endpoint>,
+    rights: Arc<BTreeMap<String, Rights>>,
     request: Parsed,
+    target: OnceLock<access::Target>,
     /// Of the request's bucket.
     client: Client,
     /// The body of an upload, which does not pass through `s3s`.
@@ -74,9 +78,19 @@ struct Api {
 impl Endpoint {
     /// `bucket` is the one that the hostname names, in a virtual-host request.
     pub async fn serve(self: Arc<Self>, request: Request<Body>, bucket: Option<String>) -> Response<Body> {
+        self.serve_restricted(Arc::default(), request, bucket).await
+    }
+
+    /// Like [`Self::serve`], but the keys in `rights`, by access key id, have only those.
+    pub async fn serve_restricted(
+        self: Arc<Self>,
+        rights: Arc<BTreeMap<String, Rights>>,
+        request: Request<Body>,
+        bucket: Option<String>,
+    ) -> Response<Body> {
         let (mut parts, body) = peek_form(request).await.into_parts();
         let api = match Parsed::of(&parts, bucket) {
-            Ok(request) => Api::new(self, request),
+            Ok(request) => Api::new(self, rights, request),
             Err(error) => return error_response(error),
         };
         let cors = api.cors().await;
@@ -100,9 +114,9 @@ impl Endpoint {
 }
 
 impl Api {
-    fn new(endpoint: Arc<Endpoint>, request: Parsed) -> Self {
-        let (payload, reply) = Default::default();
-        Self { client: endpoint.client(&request.bucket), endpoint, request, payload, reply }
+    fn new(endpoint: Arc<Endpoint>, rights: Arc<BTreeMap<String, Rights>>, request: Parsed) -> Self {
+        let (target, payload, reply) = Default::default();
+        Self { client: endpoint.client(&request.bucket), endpoint, rights, request, target, payload, reply }
     }
 
     async fn answer(mut self, body: Body) -> Result<HttpResponse> {

@@ -63,7 +63,7 @@ pub(super) async fn complete_multipart_upload(
     S3Request { input, .. }: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> Result<dto::CompleteMultipartUploadOutput> {
     let (client, key, id) = (api.client(&input.bucket), input.key.clone(), model::parse_id(&input.upload_id));
-    let (rules, md5) = (Rules::of(&client.bucket().await?)?, named_md5(&input));
+    let (rules, md5) = (Rules::of(&api.target().bucket)?, named_md5(&input));
     let object = match complete(&client, input).await {
         // A client repeats the request if it lost the response.
         Err(error) if matches!(error.code(), S3ErrorCode::NoSuchUpload | S3ErrorCode::InvalidPart) => {

@@ -24,7 +24,7 @@ pub(super) async fn put_object(
     S3Request { mut input, .. }: S3Request<dto::PutObjectInput>,
 ) -> Result<dto::PutObjectOutput> {
     let (client, attributes) = (api.client(&input.bucket), attributes!(api, input));
-    let rules = Rules::of(&client.recent_bucket().await?)?;
+    let rules = Rules::of(&api.target().bucket)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let content = store(api, &client, Checksum::take(fields!(input))?, algorithm).await?;
     let condition = condition(input.if_match, input.if_none_match);

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use s3s::{S3ErrorCode, S3Request, dto};
 
-use super::{Api, get, pairs};
+use super::{Api, access::Attempt, pairs};
 use crate::{
     Result,
+    action::Action,
     error::ensure,
     gateway::{Change, Mutation},
     model::{Document, Version},
@@ -18,7 +19,7 @@ const OBJECT_TAGS_MAX: usize = 10;
 /// Tags of a bucket, as in S3.
 const BUCKET_TAGS_MAX: usize = 50;
 
-type Tags = BTreeMap<String, String>;
+pub(super) type Tags = BTreeMap<String, String>;
 
 pub(super) fn of_header(header: Option<&str>) -> Result<Tags> {
     checked(pairs(header.unwrap_or_default()), OBJECT_TAGS_MAX)
@@ -68,7 +69,9 @@ pub(super) async fn put_object_tagging(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::PutObjectTaggingInput>,
 ) -> Result<dto::PutObjectTaggingOutput> {
-    let change = Change::Tags(of_object(input.tagging)?);
+    let tags = of_object(input.tagging)?;
+    api.check(api.target(), Attempt { tags: Some(&tags), ..api.attempt(Action::PutObjectTagging) })?;
+    let change = Change::Tags(tags);
     Ok(dto::PutObjectTaggingOutput {
         version_id: api.change(&input.bucket, input.key, input.version_id, change).await?,
     })
@@ -78,7 +81,7 @@ pub(super) async fn get_object_tagging(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::GetObjectTaggingInput>,
 ) -> Result<dto::GetObjectTaggingOutput> {
-    let (_, object) = get::find(&api.client(&input.bucket), &input.key, input.version_id.as_deref()).await?;
+    let object = api.target().found(input.version_id.as_deref())?;
     let tag = |(key, value)| dto::Tag { key: Some(key), value: Some(value) };
     Ok(dto::GetObjectTaggingOutput {
         version_id: object.new_version_id(),

@@ -53,9 +53,10 @@ impl Export {
     }
 
     fn bucket(&self, tar: &mut Tar<'_>, index: &Rows, name: &str, bucket: Bucket) -> io::Result<()> {
+        let format = if bucket.is_upgraded() { FORMAT } else { 1 };
         let Bucket { versioning, is_public, documents, .. } = bucket;
         let documents = documents.iter().map(|(kind, text)| (*kind, String::from_utf8_lossy(&text.0).into())).collect();
-        let settings = Settings { format: FORMAT, name: name.into(), versioning, is_public, documents };
+        let settings = Settings { format, name: name.into(), versioning, is_public, documents };
         record(tar, &format!("{name}/bucket.json"), &Record::Bucket(settings))?;
         for head in scan::<Head>(index, Row::head(name, "")) {
             let (key, Head { object: newest, .. }) = head?;

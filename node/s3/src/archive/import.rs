@@ -85,6 +85,7 @@ impl Import {
         ensure!(bucket.format <= FORMAT, InvalidRequest, "A newer version of Bocage wrote this archive.");
         match self.client(bucket).mutate(Mutation::Create(Bucket::default())).await {
             Err(error) if *error.code() != S3ErrorCode::BucketAlreadyOwnedByYou => Err(error),
+            _ if bucket.format > 1 => self.client(bucket).upgrade(&Bucket::default()).await,
             _ => Ok(()),
         }
     }
@@ -132,7 +133,14 @@ impl Import {
             Setting::Document(kind, Some(Data(text.into())))
         });
         let flags = bucket.versioning.map(Setting::Versioning).into_iter().chain([Setting::Public(bucket.is_public)]);
-        for setting in flags.chain(documents) {
+        let mut settings: Vec<_> = flags.chain(documents).collect();
+        // What restricts access comes before what grants it.
+        settings.sort_by_key(|setting| match setting {
+            Setting::Document(Document::PublicAccessBlock, _) => 0,
+            Setting::Document(Document::Policy, _) => 1,
+            _ => 2,
+        });
+        for setting in settings {
             bridge::wait(async { client.mutate(Mutation::Configure(setting)).await.map_err(to_io) })?;
         }
         Ok(())

@@ -15,7 +15,8 @@ use crate::{
     model::{Attributes, Document},
 };
 
-const FORMAT: u32 = 1;
+/// For a bucket whose index has that format. Others are written as 1, which older nodes import.
+const FORMAT: u32 = 2;
 
 /// The JSON entries of an archive.
 #[derive(Serialize, Deserialize)]

@@ -13,8 +13,8 @@ use futures::future::BoxFuture;
 pub(crate) use self::{content::OBJECT_BYTES_MAX, cursor::Cursor};
 use crate::{
     Backend, Call, Cell, Data, Reply, Result, Row, error,
-    gateway::Mutation,
-    model::{self, Bucket, Head, Object, Upload, Version},
+    gateway::{Mutation, Setting},
+    model::{self, Bucket, Document, Head, Object, Upload, Version},
     wire::{self, Query, Stored},
 };
 
@@ -96,6 +96,14 @@ impl Client {
             self.call(Call::Mutate { session, pins, bucket: self.name.clone(), mutation: Box::new(mutation) }).await?;
         self.session.seen.store(0, SeqCst);
         if let Reply::Mutated(object) = reply { Ok(object.map(|it| *it)) } else { Err(error::unexpected()) }
+    }
+
+    /// Shuts out older nodes, before a write that they would misread. An older gateway rejects this.
+    pub(crate) async fn upgrade(&self, bucket: &Bucket) -> Result {
+        if !bucket.is_upgraded() {
+            self.mutate(Mutation::Configure(Setting::Document(Document::Upgraded, Some(Data::default())))).await?;
+        }
+        Ok(())
     }
 
     /// For mutations that always name a version.

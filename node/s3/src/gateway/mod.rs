@@ -119,6 +119,21 @@ impl Gateway {
         Ok(Reply::Pins(pins))
     }
 
+    /// Checks a call from an endpoint that knows the index up to `format`. At 1, it writes without reading the policy.
+    pub async fn check_format(&self, format: u32, call: &Call) -> Result {
+        if format < model::FORMAT
+            && let Call::Mutate { bucket, .. } = call
+        {
+            let bucket = Client::of_index(self.cell.clone()).get::<Bucket>(Row::bucket(bucket)).await?;
+            ensure!(
+                !bucket.is_some_and(|it| it.is_upgraded()),
+                NotImplemented,
+                "This key's node is too old for the bucket."
+            );
+        }
+        Ok(())
+    }
+
     /// Applies the expiry rules as of this time.
     pub async fn expire(self: &Arc<Self>, now_ms: u64) -> Result {
         lifecycle::expire(&Client::new(self.clone(), ""), now_ms).await

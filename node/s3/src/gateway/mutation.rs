@@ -8,7 +8,7 @@ use super::transaction::Transaction;
 use crate::{
     Data, Result, Row,
     error::{self, ensure},
-    model::{self, Attributes, Bucket, Content, Document, Object, Retention, Upload, Version},
+    model::{self, Attributes, Bucket, Content, Document, FORMAT, Object, Retention, Upload, Version},
 };
 
 /// Buckets that one tenant can make with `CreateBucket`.
@@ -229,9 +229,23 @@ impl Transaction<'_> {
         let had_lock = bucket.has_lock();
         match setting {
             Setting::Versioning(is_enabled) => bucket.versioning = Some(is_enabled),
-            Setting::Public(is_public) => bucket.is_public = is_public,
+            Setting::Public(is_public) => {
+                bucket.is_public = is_public;
+                bucket.documents.remove(&Document::PublicWrite);
+            }
             Setting::Document(kind, Some(document)) => drop(bucket.documents.insert(kind, document)),
             Setting::Document(kind, None) => drop(bucket.documents.remove(&kind)),
+        }
+        bucket.is_public |= bucket.documents.contains_key(&Document::PublicWrite);
+        if bucket.documents.keys().any(|kind| *kind >= Document::Upgraded) {
+            let is_ready = self.gateway.cell.format() >= FORMAT;
+            ensure!(
+                is_ready,
+                NotImplemented,
+                "Some of the bucket's voters are too old. Ask their operators to upgrade."
+            );
+            bucket.documents.entry(Document::Upgraded).or_default();
+            self.root.format = FORMAT;
         }
         let is_sound = if bucket.has_lock() { bucket.versioning == Some(true) } else { !had_lock };
         ensure!(is_sound, InvalidBucketState, "Object lock needs versioning, and cannot be turned off.");

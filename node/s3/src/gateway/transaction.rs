@@ -11,7 +11,7 @@ use crate::{
     Result, Row,
     cell::ROWS_MAX,
     error,
-    model::{self, FORMAT, Root, Usage},
+    model::{self, Root, Usage},
     wire::{self, Stored},
 };
 
@@ -162,7 +162,7 @@ impl<'a> Transaction<'a> {
 
     /// False if another commit came first. After that or an error, the transaction must be replaced.
     pub(super) async fn commit(&mut self) -> Result<bool> {
-        let root = wire::encode(&Root { format: FORMAT, ..self.root });
+        let root = wire::encode(&Root { format: self.root.format.max(1), ..self.root });
         let totals = [(Row::root(), Some(root)), (Row::billed(), Some(self.root.bytes.to_string().into()))];
         let rows = totals.into_iter().chain(self.batch.clone()).collect();
         self.version = self.gateway.cell.write(self.version.unwrap_or(0), rows).await?;

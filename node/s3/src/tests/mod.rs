@@ -1,5 +1,6 @@
 //! Races and faults that a test on real daemons cannot time. Those tests are in `cli/tests`.
 
+mod access;
 mod answers;
 mod archive;
 mod history;

@@ -7,12 +7,13 @@ use http_body_util::BodyExt as _;
 use ring::{digest, hmac};
 
 use super::*;
-use crate::{Body, Credential, Endpoint};
+use crate::{Body, Credential, Endpoint, Right, Rights};
 
 #[derive(Clone)]
 pub(super) struct User {
     endpoint: Arc<Endpoint>,
     is_anonymous: bool,
+    rights: Arc<BTreeMap<String, Rights>>,
     headers: BTreeMap<String, String>,
 }
 
@@ -22,7 +23,12 @@ impl World {
     pub(super) fn owner(&self) -> User {
         let keys = [("KEY".into(), Credential { secret: "secret".into(), bucket: None, read_only: false })].into();
         let endpoint = Endpoint { owner: "owner".into(), keys, backend: self.gateway(0), linked: BTreeMap::new() };
-        User { endpoint: Arc::new(endpoint), is_anonymous: false, headers: BTreeMap::new() }.with("host", "bucket.test")
+        User { endpoint: Arc::new(endpoint), is_anonymous: false, rights: Arc::default(), headers: BTreeMap::new() }
+            .with("host", "bucket.test")
+    }
+
+    pub(super) fn restricted(&self, allowed: &[Right], prefix: &str) -> User {
+        User { rights: Arc::new([("KEY".into(), Rights::new(allowed, vec![prefix.into()]))].into()), ..self.owner() }
     }
 
     pub(super) fn visitor(&self) -> User {
@@ -44,7 +50,8 @@ impl User {
         let head = http::Request::builder().method(method).uri(target);
         let head = user.headers.iter().fold(head, |head, (name, value)| head.header(name, value));
         let request = head.body(Body::new(s3s::Body::from(body.to_vec()))).unwrap();
-        let (head, body) = user.endpoint.serve(request, Some("bucket".into())).await.into_parts();
+        let (head, body) =
+            user.endpoint.serve_restricted(user.rights, request, Some("bucket".into())).await.into_parts();
         Answer(http::Response::from_parts(head, body.collect().await.unwrap().to_bytes()))
     }
 

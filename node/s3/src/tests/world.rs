@@ -26,6 +26,7 @@ pub(super) struct State {
     /// The next write of an object times out, and is kept in `delayed`.
     pub(super) delays: bool,
     pub(super) delayed: Option<Write>,
+    pub(super) has_old_voter: bool,
     pub(super) gateways: Vec<Arc<Gateway>>,
     replicas: Vec<Arc<Replica>>,
     index: u64,
@@ -123,6 +124,10 @@ impl Cell for World {
 
     fn capture(&self) -> BoxFuture<'_, Result<BTreeMap<Row, Bytes>>> {
         self.later(|state| Ok(state.rows.iter().map(|(row, it)| (row.clone(), it.bytes.clone())).collect()))
+    }
+
+    fn format(&self) -> u32 {
+        if lock(&self.0).has_old_voter { 1 } else { 2 }
     }
 
     fn members(&self) -> Members {

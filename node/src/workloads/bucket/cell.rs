@@ -10,7 +10,9 @@ use std::{
 };
 
 use bocage_protocol::{
-    cell::{Answer, Answered, Barrier, Capture, CapturedStore, Description, Outcome, Query, Write},
+    cell::{
+        Answer, Answered, Barrier, Capture, CapturedStore, Description, Outcome, Query, Write, state::RULES_OF_INDEX_2,
+    },
     command::{Command, Reply},
     id::{CellId, InstanceId, NodeId, OpId, SessionId, TenantId},
 };
@@ -186,6 +188,11 @@ impl bocage_s3::Cell for Cell {
             }
             blocking(move || Capture::decode(&bytes).map(rows_of).map_err(unavailable)).await
         })
+    }
+
+    fn format(&self) -> u32 {
+        let app = self.buckets.upgrade().and_then(|buckets| buckets.app(self.id));
+        if app.is_some_and(|app| app.rules >= RULES_OF_INDEX_2) { 2 } else { 1 }
     }
 
     fn members(&self) -> Members {

@@ -7,7 +7,7 @@ use bocage_protocol::{
     command::Command,
     id::{CellId, NodeId, TenantId},
 };
-use bocage_s3::{Backend, Call, Credential, Endpoint, Reply, Result, error};
+use bocage_s3::{Backend, Call, Credential, Endpoint, INDEX_FORMAT, Reply, Result, error};
 use futures::future::BoxFuture;
 use minicbor::{Decode, Encode};
 use tokio::{
@@ -85,7 +85,8 @@ impl Backend for Remote {
     fn call(&self, call: Call) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
             let (node, cell) = self.gateway().await?;
-            self.buckets.ask_peer(node, Request::Delegated { cell, key: self.key.clone(), call }).await
+            let request = Request::Delegated { cell, key: self.key.clone(), call, format: Some(INDEX_FORMAT) };
+            self.buckets.ask_peer(node, request).await
         })
     }
 }

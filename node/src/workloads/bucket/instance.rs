@@ -9,7 +9,7 @@ use bocage_protocol::{
     id::{InstanceId, NodeId},
     io::Start,
 };
-use bocage_s3::{Credential, Endpoint, Gateway, Limits, error};
+use bocage_s3::{Credential, Endpoint, Gateway, Limits, Rights, error};
 use bocage_task::lock;
 use http::{Request, Response};
 use tokio_util::task::AbortOnDropHandle;
@@ -19,7 +19,7 @@ use super::{
     cell::Cell,
     dedicated,
     delegate::Grant,
-    keys::{Key, Keys, Scope},
+    keys::{Key, Keyring, Keys, Scope},
     routing, size_limit,
 };
 use crate::{
@@ -34,6 +34,7 @@ pub(super) struct Instance {
     pub(super) revision: (u64, u64),
     buckets: std::sync::Weak<Buckets>,
     keys: Keys,
+    rights: Arc<BTreeMap<String, Rights>>,
     endpoint: Arc<Endpoint>,
     work: Arc<AbortOnDropHandle<()>>,
 }
@@ -61,7 +62,7 @@ impl Instance {
     /// New keys or a new release keep the running gateway, and so interrupt no upload.
     fn open(buckets: &Arc<Buckets>, app: &Arc<Description>, start: &Start) -> Result<Arc<Self>, Failed> {
         let secrets = open_secrets(start, &buckets.host.apps.keys)?;
-        let keys = Keys::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
+        let Keyring { keys, linked, rights } = Keyring::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
         lock(&buckets.apps).entry(app.cell).or_insert_with(|| app.clone());
         let running = buckets.instance(app.cell).filter(|it| it.id == start.instance);
         let (gateway, work) = if let Some(running) = running {
@@ -73,7 +74,7 @@ impl Instance {
         };
         let endpoint = Arc::new(Endpoint {
             owner: app.tenant.to_string(),
-            keys: keys.keys.iter().filter_map(|(id, key)| Some((id.clone(), credential(key)?))).collect(),
+            keys: keys.iter().filter_map(|(id, key)| Some((id.clone(), credential(key)?))).collect(),
             backend: gateway.clone(),
             linked: BTreeMap::new(),
         });
@@ -83,7 +84,8 @@ impl Instance {
             gateway,
             revision,
             buckets: Arc::downgrade(buckets),
-            keys,
+            keys: Keys { keys, linked },
+            rights: Arc::new(rights),
             endpoint,
             work,
         });
@@ -101,7 +103,7 @@ impl Instance {
         let bucket = self.buckets.upgrade().and_then(|buckets| {
             routing::virtual_bucket(&request, buckets.zone(), buckets.app(self.id.cell).as_deref())
         });
-        self.endpoint.clone().serve(request, bucket).await
+        self.endpoint.clone().serve_restricted(self.rights.clone(), request, bucket).await
     }
 
     /// A suspended bucket can only be read, and only with a key.

@@ -7,6 +7,7 @@ use bocage_protocol::{
     id::{NodeId, TenantId},
     identity::{Keypair, PublicKey},
 };
+use bocage_s3::Rights;
 use data_encoding::BASE32_NOPAD;
 use minicbor::{Decode, Encode};
 
@@ -15,8 +16,21 @@ use crate::{sealing, settings::wall};
 
 /// The secret that holds a cell's [`Keys`].
 pub const SECRET: &str = "bucket-keys/1";
+/// Restricted keys have their own secret, because an older node would give those in [`SECRET`] all rights.
+const RESTRICTED_SECRET: &str = "restricted-bucket-keys/1";
 const TENANT_CHARACTERS: usize = 52;
 const SERIAL_CHARACTERS: usize = 10;
+
+/// A cell's [`Keys`] together with its restricted ones.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Keyring {
+    /// By access key id, like `rights`.
+    pub keys: BTreeMap<String, Key>,
+    pub linked: BTreeSet<String>,
+    /// Only a key for one bucket can be restricted.
+    pub rights: BTreeMap<String, Rights>,
+}
 
 #[derive(Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Keys {
@@ -76,6 +90,29 @@ impl KeyId {
         };
         let is_label = !app.is_empty() && app.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         is_label.then_some(Self { tenant, app, is_tenant_wide: kind == "BT" })
+    }
+}
+
+impl Keyring {
+    /// From a cell's decrypted secrets.
+    pub fn of(secrets: &BTreeMap<String, Vec<u8>>) -> Result<Self, codec::DecodeError> {
+        let (Keys { mut keys, linked }, mut rights) = (Keys::of(secrets)?, BTreeMap::new());
+        let restricted: Vec<(String, Key, Rights)> =
+            secrets.get(RESTRICTED_SECRET).map_or(Ok(Vec::new()), |bytes| codec::decode("access keys", bytes))?;
+        for (id, key, own) in restricted.into_iter().filter(|(_, key, _)| key.bucket().is_some()) {
+            rights.insert(id.clone(), own);
+            keys.insert(id, key);
+        }
+        Ok(Self { keys, linked, rights })
+    }
+
+    #[must_use]
+    pub fn into_secrets(self) -> BTreeMap<String, Vec<u8>> {
+        let Self { mut keys, linked, rights } = self;
+        let restricted: Vec<_> = rights.iter().filter_map(|(id, own)| Some((id, keys.remove(id)?, own))).collect();
+        let restricted = (!restricted.is_empty()).then(|| (RESTRICTED_SECRET, codec::encode(&restricted)));
+        let secrets = restricted.into_iter().chain([(SECRET, codec::encode(&Keys { keys, linked }))]);
+        secrets.map(|(name, value)| (name.into(), value.to_vec())).collect()
     }
 }
 
@@ -139,6 +176,20 @@ pub(super) fn unseal(node: &Keypair, id: &str, sealed: &[u8]) -> Option<String> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_older_node_does_not_see_a_restricted_key() {
+        let key = Key::new("name".into(), false, Scope::Bucket { bucket: "photos".into(), secret: new_secret() });
+        let keys = ["full", "restricted"].map(|id| (id.into(), key.clone())).into();
+        let ring = Keyring {
+            keys,
+            rights: [("restricted".into(), Rights::new(&[], Vec::new()))].into(),
+            ..Keyring::default()
+        };
+        let secrets = ring.clone().into_secrets();
+        assert!(Keyring::of(&secrets).unwrap() == ring);
+        assert!(Keys::of(&secrets).unwrap().keys.keys().eq(["full"]));
+    }
 
     #[test]
     fn only_the_named_gateway_opens_a_secret_and_only_the_one_in_the_id() {

@@ -48,6 +48,9 @@ pub(super) enum Request {
         key: String,
         #[n(2)]
         call: Call,
+        /// The newest index format that the caller knows. `None` for 1.
+        #[n(3)]
+        format: Option<u32>,
     },
     #[n(3)]
     Grant {
@@ -147,12 +150,13 @@ impl Buckets {
             }
             Request::Revision(cell) => Ok(value(&self.gateway(cell).await?.revision)),
             Request::Grant { cell, key } => Ok(value(&self.gateway(cell).await?.grant(peer, &key)?)),
-            Request::Delegated { cell, key, call } => {
+            Request::Delegated { cell, key, call, format } => {
                 let instance = self.gateway(cell).await?;
                 if instance.delegation(peer, &key)?.0.read_only && call.writes() {
                     return Err(denied("This key is read-only."));
                 }
                 instance.check_standing(!call.writes())?;
+                instance.gateway.check_format(format.unwrap_or(1), &call).await?;
                 instance.gateway.call(call).await
             }
             Request::Locate { bucket, asks_peers } => Ok(value(&self.locate(&bucket, asks_peers).await)),

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 
 use bocage_base::{codec, refusal::Code, time::Timestamp};
 use minicbor::{
-    Decode,
+    Decode, Decoder,
     bytes::{ByteArray, ByteVec},
 };
 
 use super::{
-    BUCKET_STORE, Refusal, State,
+    BUCKET_STORE, RULES_OF_INDEX_2, Refusal, State,
     keys::{Keys, Staged},
     no,
     object_lock::digest,
@@ -21,11 +21,12 @@ use crate::cell::{Outcome, Write};
 
 /// One row of a bucket's index: twice its largest settings.
 const ROW_BYTES_MAX: usize = 128 << 10;
-const FORMAT: u32 = 1;
 /// The highest number of a checksum algorithm.
 const SHA_256: u8 = 4;
-/// The highest number of a bucket's document.
+/// The highest number of a bucket's document in format 1.
 const LOCK_DOCUMENT: u8 = 4;
+/// The same in format 2.
+const WEBSITE_DOCUMENT: u8 = 9;
 
 #[derive(Decode, PartialEq)]
 struct Root(#[n(0)] u32, #[n(1)] u64, #[n(2)] u64, #[n(3)] u64, #[n(4)] u64);
@@ -105,6 +106,41 @@ struct Attributes {
     retention: Option<(u64, bool)>,
     #[n(10)]
     legal_hold: Option<bool>,
+    #[n(11)]
+    expires_text: Option<Added>,
+    #[n(12)]
+    storage_class: Option<Added>,
+    #[n(13)]
+    encryption: Option<Added>,
+    #[n(14)]
+    redirect: Option<Added>,
+}
+
+/// Text that format 2 added, or `None` for anything else, which the rules for format 1 must still skip.
+#[derive(Clone, PartialEq)]
+struct Added(Option<String>);
+
+impl<C> Decode<'_, C> for Added {
+    fn decode(d: &mut Decoder<'_>, _: &mut C) -> Result<Self, minicbor::decode::Error> {
+        let text = d.probe().str().ok().map(Into::into);
+        d.skip().map(|()| Self(text))
+    }
+}
+
+impl Attributes {
+    fn added(&mut self) -> [&mut Option<Added>; 4] {
+        [&mut self.expires_text, &mut self.storage_class, &mut self.encryption, &mut self.redirect]
+    }
+
+    /// S3 lets a locked version change only its tags, ACL and legal hold, and extend its lock.
+    fn fixed(&self, format: u32) -> Self {
+        let mut fixed =
+            Self { tags: BTreeMap::new(), is_public: false, retention: None, legal_hold: None, ..self.clone() };
+        for field in fixed.added() {
+            field.take_if(|_| format == 1);
+        }
+        fixed
+    }
 }
 
 impl Object {
@@ -112,25 +148,23 @@ impl Object {
         Timestamp(self.attributes.retention.filter(|it| it.1).map_or(0, |it| it.0))
     }
 
-    /// S3 lets a locked version change only its tags, ACL and legal hold, and extend its lock.
-    fn survives_as(&self, new: &Self) -> bool {
-        let Attributes { tags, is_public, retention, legal_hold, .. } = new.attributes.clone();
+    fn survives_as(&self, new: &Self, format: u32) -> bool {
         (self.sequence, self.is_versioned, self.is_marker) == (new.sequence, new.is_versioned, new.is_marker)
             && self.content == new.content
-            && new.attributes == Attributes { tags, is_public, retention, legal_hold, ..self.attributes.clone() }
+            && self.attributes.fixed(format) == new.attributes.fixed(format)
             && self.locked_until() <= new.locked_until()
     }
 }
 
 impl State {
     pub(super) fn write_index(&mut self, index: u64, writes: &[Write]) -> Result<Outcome, Refusal> {
-        let now = self.time;
+        let (now, format) = (self.time, if self.rules >= RULES_OF_INDEX_2 { 2 } else { 1 });
         self.keys.write_if(index, writes, |keys, staged| {
             for (&(store, key), row) in staged {
-                if row.as_ref().is_some_and(|row| !is_well_formed(store, key, &row.value)) {
+                if row.as_ref().is_some_and(|row| !is_well_formed(store, key, &row.value, format)) {
                     return Err(no(Code::Invalid, format!("the index row for {key:?} is malformed")));
                 }
-                if !(Batch { keys, staged, now }).keeps_locks(store, key) {
+                if !(Batch { keys, staged, now, format }).keeps_locks(store, key) {
                     return Err(no(Code::Conflict, format!("the write to {key:?} would break a compliance lock")));
                 }
             }
@@ -139,16 +173,21 @@ impl State {
     }
 }
 
-fn is_well_formed(store: &str, key: &str, row: &[u8]) -> bool {
+fn is_well_formed(store: &str, key: &str, row: &[u8], format: u32) -> bool {
     let is_known = |content: &Content| content.checksum.as_ref().is_none_or(|it| it.0 <= SHA_256);
+    let is_readable = |mut object: Object| {
+        is_known(&object.content)
+            && (format == 1 || object.attributes.added().into_iter().flatten().all(|it| it.0.is_some()))
+    };
+    let last_document = if format == 1 { LOCK_DOCUMENT } else { WEBSITE_DOCUMENT };
     match store {
         _ if row.len() > ROW_BYTES_MAX => false,
-        BUCKET_STORE if key == "root" => decode(row).is_some_and(|Root(format, ..)| format <= FORMAT),
-        "b" => decode(row).is_some_and(|it: Bucket| it.documents.keys().all(|kind| *kind <= LOCK_DOCUMENT)),
+        BUCKET_STORE if key == "root" => decode(row).is_some_and(|root: Root| root.0 <= format),
+        "b" => decode(row).is_some_and(|it: Bucket| it.documents.keys().all(|kind| *kind <= last_document)),
         "p" => decode(row).as_ref().is_some_and(is_known),
-        _ if store.starts_with('o') => decode(row).is_some_and(|it: Head| is_known(&it.object.content)),
+        _ if store.starts_with('o') => decode(row).is_some_and(|it: Head| is_readable(it.object)),
         _ if store.starts_with('v') => decode(row)
-            .is_some_and(|it: Object| is_known(&it.content) && key.get(32..) == Some(&version_key("", it.sequence))),
+            .is_some_and(|it: Object| key.get(32..) == Some(&version_key("", it.sequence)) && is_readable(it)),
         _ => true,
     }
 }
@@ -158,6 +197,7 @@ struct Batch<'a> {
     keys: &'a Keys,
     staged: &'a Staged<'a>,
     now: Timestamp,
+    format: u32,
 }
 
 impl Batch<'_> {
@@ -178,7 +218,7 @@ impl Batch<'_> {
             Some(("b", "")) => self.keeps_bucket(key),
             Some(("o", bucket)) => self.keeps_versions(store, &format!("v{bucket}"), key),
             Some(("v", _)) => (self.before(store, key).filter(|old| self.is_locked(old)))
-                .is_none_or(|old| self.after(store, key).is_some_and(|new| old.survives_as(&new))),
+                .is_none_or(|old| self.after(store, key).is_some_and(|new| old.survives_as(&new, self.format))),
             _ => true,
         }
     }
@@ -204,9 +244,9 @@ impl Batch<'_> {
                 return false;
             };
             if locked.sequence < new.object.sequence {
-                self.after(versions, &row(locked.sequence)).is_some_and(|it| locked.survives_as(&it))
+                self.after(versions, &row(locked.sequence)).is_some_and(|it| locked.survives_as(&it, self.format))
             } else {
-                locked.survives_as(&new.object)
+                locked.survives_as(&new.object, self.format)
             }
         })
     }

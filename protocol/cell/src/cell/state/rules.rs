@@ -22,7 +22,10 @@ use bocage_scheduling::placement::Policy;
 /// 26: purging, confirmed erasure, and compliance locks that prevent a bucket's deletion.
 /// 27: holds, refusals, termination, trial quotas, a change of billing hoster and notice of new operators.
 /// 28: checkpoints, proofs of faults, token roles, and object lock and billed sizes that do not trust the gateway.
-pub const RULES_MAX: u32 = 28;
+/// 29: format 2 of a bucket's index.
+pub const RULES_MAX: u32 = 29;
+/// From these rules on a bucket can have encrypted objects, a policy that denies, and a website.
+pub const RULES_OF_INDEX_2: u32 = 29;
 /// From these rules on the cell protects itself against one lying operator.
 pub const RULES_OF_INTEGRITY: u32 = 28;
 /// From these rules on the cell keeps a [`crate::cell::contract::Contract`].

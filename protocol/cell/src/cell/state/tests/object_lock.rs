@@ -8,7 +8,7 @@ use minicbor::{Encode, bytes::ByteArray};
 use super::{Story, bucket::bucket, fixture::set};
 use crate::cell::{
     Outcome, Write,
-    state::{RULES_OF_INTEGRITY, object_lock::digest},
+    state::{RULES_OF_INDEX_2, RULES_OF_INTEGRITY, object_lock::digest},
 };
 
 const LATER: u64 = 4_107_587_400_000;
@@ -20,10 +20,20 @@ struct Version(u64, u8, Option<(u64, bool)>);
 const LOCKED: Version = Version(5, 0, Some((LATER, true)));
 const NEWER: Version = Version(9, 0, None);
 
-fn object(Version(sequence, content, retention): Version) -> impl Encode<()> {
+fn object(version: Version) -> impl Encode<()> {
+    encrypted(version, None::<u8>)
+}
+
+fn encrypted(Version(sequence, content, retention): Version, key: impl Encode<()>) -> impl Encode<()> {
     let (map, none) = (BTreeMap::<u8, u8>::new, None::<u8>);
     let content = ((ByteArray::from([content; 32]), 1, 1, 0), ByteArray::from([0; 16]), 0);
-    (sequence, sequence > 1, false, content, (map(), map(), false, none, none, none, none, none, none, retention))
+    (
+        sequence,
+        sequence > 1,
+        false,
+        content,
+        (map(), map(), false, none, none, none, none, none, none, retention, none, none, none, key),
+    )
 }
 
 fn row(store: &str, key: &str, value: &impl Encode<()>) -> Write {
@@ -84,13 +94,36 @@ fn no_write_removes_hides_or_shortens_a_locked_version() {
         ("an unreadable neighbour", buried, &[set(head(NEWER).store(), "other", "?")], false),
         ("deleting the bucket", buried, &[delete(settings(true))], false),
         ("suspending versioning", buried, &[settings(false)], false),
-        ("a format that no gateway reads", buried, &[row("bucket", "root", &(2, 0, 0, 0, 0))], false),
+        ("a format that no gateway reads", buried, &[row("bucket", "root", &(3, 0, 0, 0, 0))], false),
     ];
     for (name, before, batch, is_allowed) in cases {
-        for rules in [RULES_OF_INTEGRITY - 1, RULES_OF_INTEGRITY] {
+        for rules in [RULES_OF_INTEGRITY - 1, RULES_OF_INTEGRITY, RULES_OF_INDEX_2] {
             let mut story = bucket(rules);
             assert!(writes(&mut story, &[settings(true)]) && writes(&mut story, before), "{name}");
             assert_eq!(writes(&mut story, batch), *is_allowed || rules < RULES_OF_INTEGRITY, "{name}");
         }
+    }
+}
+
+#[test]
+fn format_2_needs_its_rules_and_locks_a_versions_encryption_key() {
+    let heads = &format!("o{}", digest("books", 9));
+    let locked = |key: Option<&str>| row(heads, "tax", &(encrypted(LOCKED, key), false));
+    let document = |kind| row("b", "other", &(0, false, false, BTreeMap::from([(kind, ByteArray::from([0]))])));
+    for (write, expected) in [
+        (row("bucket", "root", &(2, 0, 0, 0, 0)), [false, true]),
+        (document(9), [false, true]),
+        (document(10), [false, false]),
+        (locked(Some("key")), [true, true]),
+        (locked(Some("another")), [true, false]),
+        (locked(None), [true, false]),
+        (row(heads, "unreadable", &(encrypted(NEWER, 7), false)), [true, false]),
+    ] {
+        let accepted = [RULES_OF_INTEGRITY, RULES_OF_INDEX_2].map(|rules| {
+            let mut story = bucket(rules);
+            assert!(writes(&mut story, &[settings(true), locked(Some("key"))]));
+            writes(&mut story, std::slice::from_ref(&write))
+        });
+        assert_eq!(accepted, expected, "{write:?}");
     }
 }
