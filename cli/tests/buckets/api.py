@@ -107,7 +107,7 @@ class BadRequests(unittest.TestCase):
             ("BadDigest", "?tagging", {"Content-MD5": "A" * 22 + "=="}),
             ("NoSuchUpload", "bad?partNumber=1&uploadId=1", {}),
             ("NotImplemented", "bad?renameObject", {}),
-            ("NotImplemented", "bad", {"x-amz-server-side-encryption": "AES256"}),
+            ("NotImplemented", "bad", {"x-amz-server-side-encryption": "aws:kms"}),
             ("NotImplemented", "bad", {"x-amz-acl": "public-read-write"}),
         ]:
             with self.subTest(key=key[:20], headers=list(headers)):

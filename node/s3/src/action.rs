@@ -34,7 +34,8 @@ actions! {
     Some(Right::Configure) => DeleteBucket PutBucketVersioning PutBucketObjectLockConfiguration
         GetBucketAcl PutBucketAcl GetBucketCors PutBucketCors GetBucketTagging PutBucketTagging
         GetLifecycleConfiguration PutLifecycleConfiguration GetBucketPublicAccessBlock PutBucketPublicAccessBlock
-        GetBucketPolicy PutBucketPolicy DeleteBucketPolicy GetBucketPolicyStatus;
+        GetBucketPolicy PutBucketPolicy DeleteBucketPolicy GetBucketPolicyStatus
+        GetEncryptionConfiguration PutEncryptionConfiguration;
 }
 
 impl Action {

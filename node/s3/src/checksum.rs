@@ -165,7 +165,11 @@ impl Content {
         if let Some(md5) = md5 {
             let md5 = BASE64.decode(md5.as_bytes()).unwrap_or_default();
             ensure!(md5.len() == 16, InvalidDigest, "The Content-MD5 you specified is not valid.");
-            ensure!(md5 == self.md5, BadDigest, "The Content-MD5 you specified did not match what was received.");
+            ensure!(
+                md5 == self.plain_md5.unwrap_or(self.md5),
+                BadDigest,
+                "The Content-MD5 you specified did not match what was received."
+            );
         }
         checksum.map_or(Ok(()), |it| it.verify(self.checksum.as_ref()))
     }

@@ -16,6 +16,7 @@ mod cell;
 mod wire;
 mod model;
 mod checksum;
+mod cipher;
 mod lifecycle;
 mod action;
 mod rights;
@@ -46,6 +47,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         wire::decode::<Message>(bytes).is_ok(),
         wire::decode::<Reply>(bytes).is_ok(),
         policy::fuzz(bytes),
+        cipher::Coding::of(Some(&String::from_utf8_lossy(bytes)), None).is_ok(),
         api::fuzz(bytes),
         archive::is_record(bytes),
         replica::is_history(bytes),

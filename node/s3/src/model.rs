@@ -78,6 +78,8 @@ pub enum Document {
     /// Empty. It stands for the ACL `public-read-write`.
     #[n(7)]
     PublicWrite,
+    #[n(8)]
+    Encryption,
 }
 
 #[derive(Clone, Debug, Copy, Default, Encode, Decode)]
@@ -134,6 +136,9 @@ pub struct Content {
     /// The id of the multipart upload that made it, and its number of parts.
     #[n(4)]
     pub(crate) multipart: Option<(u64, u16)>,
+    /// With SSE-C, `md5` is of the ciphertext. This one only serves to check `Content-MD5`.
+    #[cbor(skip)]
+    pub(crate) plain_md5: Option<[u8; 16]>,
 }
 
 /// A version or a delete marker.
@@ -185,6 +190,10 @@ pub struct Attributes {
     #[n(12)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) storage_class: Option<String>,
+    /// An envelope of [`crate::cipher`].
+    #[n(13)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) encryption: Option<String>,
 }
 
 #[derive(Clone, Debug, Copy, Encode, Decode, Serialize, Deserialize)]

@@ -108,6 +108,19 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
 }
 
 #[test]
+fn encrypted_objects_and_key_rights_survive_an_export() {
+    let mesh = Demo::isolated(3);
+    mesh.sh(&format!("{CREATE}; bocage bucket keys create photos --allow get -o json >reader.json"));
+    mesh.python("-m encrypted write photos.json");
+    mesh.sh("bocage export photos photos.tar; bocage bucket rm photos --yes --purge; bocage import photos.tar");
+    mesh.python("-m encrypted read reader.json");
+    assert_eq!(mesh.listing("reader.json", 0), "AccessDenied");
+    for node in mesh.indices() {
+        mesh.sh(&format!("! grep -rq 'no disk may show' {}", mesh.dir(node).join("buckets").display()));
+    }
+}
+
+#[test]
 #[ignore = "waits for two repairs"]
 fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
     let mesh = Demo::isolated(6);

@@ -41,6 +41,7 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
     let S3Request { mut input, headers, .. } = request;
     let source = Source::open(api, &input.copy_source, source_conditions!(input)).await?;
     let (mut attributes, old) = (attributes!(api, input), source.object.attributes.clone());
+    let client = api.encrypt(&mut attributes).await?;
     if !replaces(input.tagging_directive.as_ref().map(dto::TaggingDirective::as_str))? {
         attributes.tags.clone_from(&old.tags);
     }
@@ -50,29 +51,32 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
             key: input.key.as_str().into(),
             version_id: None,
         };
-        let changes =
-            input.copy_source != itself || input.checksum_algorithm.is_some() || input.storage_class.is_some();
+        let changes = input.copy_source != itself
+            || input.checksum_algorithm.is_some()
+            || input.storage_class.is_some()
+            || attributes.encryption != old.encryption;
         ensure!(changes, InvalidRequest, "Copying an object to itself must replace its metadata.");
-        let Attributes { tags, is_public, retention, legal_hold, storage_class, .. } = attributes;
-        attributes = Attributes { tags, is_public, retention, legal_hold, storage_class, ..old };
+        let Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, .. } = attributes;
+        attributes = Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, ..old };
     }
     let etag = |name| {
         let parsed = headers.get::<&str>(name).map(|value| dto::ETagCondition::parse_http_header(value.as_bytes()));
         parsed.transpose().map_err(|_| s3_error!(InvalidArgument, "Invalid {name} header."))
     };
-    let (client, condition) = (api.client(&input.bucket), put::condition(etag("if-match")?, etag("if-none-match")?));
+    let condition = put::condition(etag("if-match")?, etag("if-none-match")?);
     let rules = Rules::of(&api.target().bucket)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let content = source
         .copy(&client, None, algorithm.or(source.object.content.checksum.as_ref().map(|it| it.algorithm)))
         .await?;
+    let content = client.coding.mask(content);
     let object = client.commit(Mutation::Put { key: input.key, content, attributes, condition }).await?;
     let mut result = dto::CopyObjectResult {
         e_tag: Some(object.content.etag()),
         last_modified: Some(object.content.modified()),
         ..Default::default()
     };
-    result.checksum_type = object.content.show_checksum(fields!(result));
+    result.checksum_type = client.coding.mask(object.content.clone()).show_checksum(fields!(result));
     Ok(dto::CopyObjectOutput {
         copy_object_result: Some(result),
         copy_source_version_id: source.object.new_version_id(),
@@ -88,8 +92,9 @@ pub(super) async fn upload_part_copy(
 ) -> Result<dto::UploadPartCopyOutput> {
     let S3Request { mut input, .. } = request;
     let source = Source::open(api, &input.copy_source, source_conditions!(input)).await?;
-    let (client, number) = (api.client(&input.bucket), multipart::part_number(input.part_number)?);
-    let (upload, details) = client.upload(&input.key, &input.upload_id).await?;
+    let number = multipart::part_number(input.part_number)?;
+    let (upload, details) = api.client.upload(&input.key, &input.upload_id).await?;
+    let client = api.unlock(&details.attributes)?;
     let content = source.copy(&client, input.copy_source_range.as_deref(), details.algorithm).await?;
     let mut result = dto::CopyPartResult {
         e_tag: Some(content.etag()),
@@ -97,7 +102,7 @@ pub(super) async fn upload_part_copy(
         ..Default::default()
     };
     content.show_checksum(fields!(result));
-    client.mutate(Mutation::PutPart { key: input.key, upload, number, content }).await?;
+    client.mutate(Mutation::PutPart { key: input.key, upload, number, content: client.coding.mask(content) }).await?;
     Ok(dto::UploadPartCopyOutput {
         copy_part_result: Some(result),
         copy_source_version_id: source.object.new_version_id(),
@@ -121,6 +126,7 @@ impl Source {
         let target = Target { operation: "get_object", policy: Policy::of(&client.name, &bucket)?, bucket, object };
         api.check(&target, Attempt { action: Action::GetObject, key, version, tags: None })?;
         let object = target.found(version)?;
+        let client = client.with(api.source_coding(&object.attributes)?);
         if conditions.is_modified(&object.content)? { Ok(Self { client, object }) } else { Err(error::precondition()) }
     }
 

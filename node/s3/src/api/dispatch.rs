@@ -81,4 +81,8 @@ operations! {
     tagging::put_bucket_tagging(PutBucketTaggingInput) PutBucketTaggingOutput: PutBucketTagging
     tagging::get_bucket_tagging(GetBucketTaggingInput) GetBucketTaggingOutput: GetBucketTagging
     tagging::delete_bucket_tagging(DeleteBucketTaggingInput) DeleteBucketTaggingOutput: PutBucketTagging
+    encryption::put_bucket_encryption(PutBucketEncryptionInput) PutBucketEncryptionOutput: PutEncryptionConfiguration
+    encryption::get_bucket_encryption(GetBucketEncryptionInput) GetBucketEncryptionOutput: GetEncryptionConfiguration
+    encryption::delete_bucket_encryption(DeleteBucketEncryptionInput)
+        DeleteBucketEncryptionOutput: PutEncryptionConfiguration
 }

@@ -31,9 +31,10 @@ macro_rules! convert {
 }
 
 pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput>) -> Result<dto::GetObjectOutput> {
-    let (client, version) = (api.client(&request.input.bucket), Version::parse(request.input.version_id.as_deref())?);
+    let version = Version::parse(request.input.version_id.as_deref())?;
     let (bucket, input) = (&api.target().bucket, request.input);
     let object = api.target().found(input.version_id.as_deref())?;
+    let client = api.unlock(&object.attributes)?;
     let conditions = Conditions {
         matches: input.if_match,
         none_match: input.if_none_match,
@@ -43,7 +44,7 @@ pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput
     if !conditions.is_modified(&object.content)? {
         return Err(not_modified(&object));
     }
-    let (content, size) = (object.content.clone(), object.content.extent.size);
+    let (content, size) = (client.coding.mask(object.content.clone()), object.content.extent.size);
     let range = input.range.filter(|_| text(&request.headers, "if-range").is_none_or(|it| is_validator(it, &content)));
     ensure!(range.is_none() || input.part_number.is_none(), InvalidRequest, "Give either Range or partNumber.");
     let (part, part_checksum) = match input.part_number {
@@ -91,10 +92,11 @@ pub(super) async fn get_object_attributes(
     api: &Api,
     S3Request { input, .. }: S3Request<dto::GetObjectAttributesInput>,
 ) -> Result<dto::GetObjectAttributesOutput> {
-    let client = api.client(&input.bucket);
     let (bucket, object) = (&api.target().bucket, api.target().found(input.version_id.as_deref())?);
+    let client = api.unlock(&object.attributes)?;
+    let content = &client.coding.mask(object.content.clone());
     let wants = |name| input.object_attributes.iter().any(|list| list.as_str().split(',').any(|it| it.trim() == name));
-    let (content, mut checksum, mut object_parts) = (&object.content, dto::Checksum::default(), None);
+    let (mut checksum, mut object_parts) = (dto::Checksum::default(), None);
     checksum.checksum_type = content.show_checksum(fields!(checksum));
     if let Some((_, count)) = content.multipart.filter(|_| wants("ObjectParts")) {
         let (after, limit) = (input.part_number_marker.unwrap_or(0), page_size(input.max_parts)?);

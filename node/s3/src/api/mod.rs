@@ -18,6 +18,7 @@ mod list;
 mod multipart;
 mod buckets;
 mod attributes;
+mod encryption;
 mod tagging;
 mod acl;
 mod policy;

@@ -41,13 +41,9 @@ pub(super) async fn create_multipart_upload(
         InvalidRequest,
         "A FULL_OBJECT checksum must be a CRC."
     );
-    let upload = Upload {
-        key: input.key.clone(),
-        attributes: attributes!(api, input),
-        algorithm,
-        is_composite,
-        ..Upload::default()
-    };
+    let mut attributes = attributes!(api, input);
+    api.encrypt(&mut attributes).await?;
+    let upload = Upload { key: input.key.clone(), attributes, algorithm, is_composite, ..Upload::default() };
     Ok(dto::CreateMultipartUploadOutput {
         upload_id: Some(model::id(api.client(&input.bucket).commit(Mutation::Initiate(upload)).await?.sequence)),
         bucket: Some(input.bucket),
@@ -64,7 +60,7 @@ pub(super) async fn complete_multipart_upload(
 ) -> Result<dto::CompleteMultipartUploadOutput> {
     let (client, key, id) = (api.client(&input.bucket), input.key.clone(), model::parse_id(&input.upload_id));
     let (rules, md5) = (Rules::of(&api.target().bucket)?, named_md5(&input));
-    let object = match complete(&client, input).await {
+    let object = match complete(api, input).await {
         // A client repeats the request if it lost the response.
         Err(error) if matches!(error.code(), S3ErrorCode::NoSuchUpload | S3ErrorCode::InvalidPart) => {
             let (_, current) = api.endpoint.client(&client.name).object(&key, Version::Current).await?;
@@ -85,7 +81,7 @@ pub(super) async fn complete_multipart_upload(
         version_id: object.new_version_id(),
         ..Default::default()
     };
-    output.checksum_type = object.content.show_checksum(fields!(output));
+    output.checksum_type = api.coding(&object.attributes)?.mask(object.content).show_checksum(fields!(output));
     Ok(output)
 }
 
@@ -96,9 +92,12 @@ fn named_md5(input: &dto::CompleteMultipartUploadInput) -> [u8; 16] {
     Md5::checksum(&digests.collect::<Option<Vec<_>>>().unwrap_or_default().concat())
 }
 
-async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput) -> Result<Object> {
-    let (upload, Upload { revision, algorithm, is_composite, .. }) =
-        client.upload(&input.key, &input.upload_id).await?;
+async fn complete(api: &Api, mut input: dto::CompleteMultipartUploadInput) -> Result<Object> {
+    let (upload, Upload { revision, algorithm, is_composite, attributes, .. }) =
+        api.client.upload(&input.key, &input.upload_id).await?;
+    // As in S3, only checksums need the customer's key here.
+    let client =
+        &if algorithm.is_some() { api.unlock(&attributes)? } else { api.client.with(api.coding(&attributes)?) };
     let named = input.multipart_upload.take().and_then(|it| it.parts).unwrap_or_default();
     let parts = choose(named, stored_parts(client, upload, 0, PARTS_MAX.into()).await?)?;
     let claimed = Checksum::take(fields!(input))?;
@@ -111,8 +110,11 @@ async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput)
             && input.checksum_type.as_ref().zip(kind).is_none_or(|(named, kind)| *named == checksum::kind(kind.1));
     ensure!(is_comparable, InvalidRequest, "The upload was not created with this checksum algorithm and type.");
     let md5 = Md5::checksum(&parts.iter().flat_map(|part| part.md5).collect::<Vec<_>>());
-    let listed = |part: Content| part.extent.part(checksum.as_ref().and(part.checksum).map(|it| it.value));
-    let parts: Vec<_> = parts.into_iter().map(listed).collect();
+    let listed = |(number, part): (u32, Content)| {
+        let own = checksum.as_ref().and(part.checksum);
+        part.extent.part(own.and_then(|it| client.coding.mask_value(it.value, md5, number)))
+    };
+    let parts: Vec<_> = (1..).zip(parts).map(listed).collect();
     let content = Content {
         extent: client.join(&parts).await?,
         md5,
@@ -127,7 +129,7 @@ async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput)
         "The parts have {} bytes.",
         content.size()
     );
-    let condition = put::condition(input.if_match, input.if_none_match);
+    let (content, condition) = (client.coding.mask(content), put::condition(input.if_match, input.if_none_match));
     client.commit(Mutation::Complete { key: input.key, upload, revision, content, condition }).await
 }
 
@@ -157,7 +159,7 @@ async fn stored_parts(client: &Client, upload: u64, after: u16, limit: usize) ->
     while parts.len() < limit
         && let Some((key, content)) = rows.next().await?
     {
-        parts.insert(model::parse_part(&key)?.1.into(), content);
+        parts.insert(model::parse_part(&key)?.1.into(), client.coding.mask(content));
     }
     Ok(parts)
 }
@@ -182,6 +184,7 @@ pub(super) async fn list_parts(
     let (client, limit, after) =
         (api.client(&input.bucket), list::page_size(input.max_parts)?, input.part_number_marker.unwrap_or(0));
     let (upload, details) = client.upload(&input.key, &input.upload_id).await?;
+    let client = client.with(api.coding(&details.attributes)?);
     let stored = stored_parts(&client, upload, after.max(0).try_into().unwrap_or(PARTS_MAX), limit + 1).await?;
     let show = |(number, content): (&i32, &Content)| {
         let mut part = dto::Part {

@@ -23,10 +23,11 @@ pub(super) async fn put_object(
     api: &Api,
     S3Request { mut input, .. }: S3Request<dto::PutObjectInput>,
 ) -> Result<dto::PutObjectOutput> {
-    let (client, attributes) = (api.client(&input.bucket), attributes!(api, input));
+    let mut attributes = attributes!(api, input);
+    let client = api.encrypt(&mut attributes).await?;
     let rules = Rules::of(&api.target().bucket)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
-    let content = store(api, &client, Checksum::take(fields!(input))?, algorithm).await?;
+    let content = client.coding.mask(store(api, &client, Checksum::take(fields!(input))?, algorithm).await?);
     let condition = condition(input.if_match, input.if_none_match);
     let object = client.commit(Mutation::Put { key: input.key, content, attributes, condition }).await?;
     let mut output = dto::PutObjectOutput {
@@ -35,7 +36,7 @@ pub(super) async fn put_object(
         expiration: rules.header(&api.request.key, &object),
         ..Default::default()
     };
-    output.checksum_type = object.content.show_checksum(fields!(output));
+    output.checksum_type = client.coding.mask(object.content).show_checksum(fields!(output));
     Ok(output)
 }
 
@@ -43,14 +44,15 @@ pub(super) async fn upload_part(
     api: &Api,
     S3Request { mut input, .. }: S3Request<dto::UploadPartInput>,
 ) -> Result<dto::UploadPartOutput> {
-    let (client, number) = (api.client(&input.bucket), multipart::part_number(input.part_number)?);
-    let (upload, crate::model::Upload { algorithm, .. }) = client.upload(&input.key, &input.upload_id).await?;
+    let number = multipart::part_number(input.part_number)?;
+    let (upload, details) = api.client.upload(&input.key, &input.upload_id).await?;
+    let (client, algorithm) = (api.unlock(&details.attributes)?, details.algorithm);
     let content = store(api, &client, Checksum::take(fields!(input))?, algorithm).await?;
     let fits = algorithm.is_none() || algorithm == content.checksum.as_ref().map(|it| it.algorithm);
     ensure!(fits, InvalidRequest, "The part's checksum algorithm differs from the upload's.");
     let mut output = dto::UploadPartOutput { e_tag: Some(content.etag()), ..Default::default() };
     content.show_checksum(fields!(output));
-    client.mutate(Mutation::PutPart { key: input.key, upload, number, content }).await?;
+    client.mutate(Mutation::PutPart { key: input.key, upload, number, content: client.coding.mask(content) }).await?;
     Ok(output)
 }
 

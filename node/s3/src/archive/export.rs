@@ -12,6 +12,8 @@ use bytes::{Buf as _, Bytes};
 use super::{FORMAT, Record, Settings, Version, to_io};
 use crate::{
     Replica, Row,
+    cipher::{Coding, MANAGED},
+    client::sealed_size,
     model::{self, Bucket, Extent, Head, Object, Root},
     wire::{self, Stored},
 };
@@ -71,10 +73,17 @@ impl Export {
     }
 
     fn version(&self, tar: &mut Tar<'_>, bucket: &str, key: &str, object: Object, by_key: bool) -> io::Result<()> {
-        let Object { sequence, is_versioned, is_marker, content, attributes } = object;
+        let Object { sequence, is_versioned, is_marker, content, mut attributes } = object;
         let (id, extent) = (model::id(sequence), content.extent);
-        let path = if by_key { format!("{bucket}/objects/{key}") } else { format!("{bucket}/versions/{id}") };
         let named = |error| io::Error::other(format!("cannot read {key:?} in {bucket}: {error}"));
+        let coding = Coding::of(attributes.encryption.as_deref(), None).map_err(to_io).map_err(named)?;
+        if matches!(coding, Coding::Managed(_)) {
+            attributes.encryption = Some(MANAGED.into());
+        }
+        let is_sealed = matches!(coding, Coding::Opaque);
+        let stored = |size| if is_sealed { sealed_size(size) } else { size };
+        let path =
+            if by_key && !is_sealed { format!("{bucket}/objects/{key}") } else { format!("{bucket}/versions/{id}") };
         let parts =
             content.multipart.map(|_| extent.parts(&self.load(extent)?).map_err(to_io)).transpose().map_err(named)?;
         let version = Version {
@@ -86,15 +95,16 @@ impl Export {
             etag: content.etag().value().into(),
             checksum: content.checksum,
             part_checksums: parts.iter().flatten().filter_map(|part| part.checksum.clone()).collect(),
-            parts: parts.map(|parts| parts.iter().map(|part| part.size).collect()),
+            parts: parts.map(|parts| parts.iter().map(|part| stored(part.size)).collect()),
             attributes,
         };
+        let size = version.parts.as_ref().map_or(stored(extent.size), |sizes| sizes.iter().sum());
         record(tar, &format!("{bucket}/meta/{id}.json"), &Record::Version(version))?;
         if is_marker {
             return Ok(());
         }
-        let data = Chunks { export: self, pending: vec![extent], chunk: Bytes::new() };
-        tar.append_data(&mut header(extent.size, content.modified_ms), path, data).map_err(named)
+        let data = Chunks { export: self, coding, pending: vec![extent], chunk: Bytes::new() };
+        tar.append_data(&mut header(size, content.modified_ms), path, data).map_err(named)
     }
 
     fn load(&self, extent: Extent) -> io::Result<Bytes> {
@@ -109,6 +119,7 @@ impl Export {
 /// An object's content. `pending` is a stack.
 struct Chunks<'a> {
     export: &'a Export,
+    coding: Coding,
     pending: Vec<Extent>,
     chunk: Bytes,
 }
@@ -121,7 +132,7 @@ impl Read for Chunks<'_> {
             if extent.depth > 0 {
                 self.pending.extend(self.export.children(extent)?.into_iter().rev());
             } else if extent.size > 0 {
-                self.chunk = self.export.load(extent)?;
+                self.chunk = self.coding.open(self.export.load(extent)?).map_err(to_io)?;
             }
         }
         (&mut self.chunk).reader().read(buffer)

@@ -18,6 +18,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use super::{FORMAT, Record, Settings, Version, to_io};
 use crate::{
     Data, Gateway, Result,
+    cipher::{self, Coding, MANAGED},
     client::Client,
     error::{self, ensure},
     gateway::{Mutation, Setting},
@@ -149,14 +150,28 @@ impl Import {
 
 /// An empty piece ends each part.
 async fn store(gateway: Arc<Gateway>, client: Client, version: Version, mut pieces: mpsc::Receiver<Bytes>) -> Result {
-    let Version { key, path, sequence, is_versioned, modified_ms, etag, checksum, parts, part_checksums, attributes } =
-        version;
+    let Version {
+        key,
+        path,
+        sequence,
+        is_versioned,
+        modified_ms,
+        etag,
+        checksum,
+        parts,
+        part_checksums,
+        mut attributes,
+    } = version;
+    if attributes.encryption.as_deref() == Some(MANAGED) {
+        attributes.encryption = Some(cipher::new_envelope(None));
+    }
+    let client = client.with(Coding::of(attributes.encryption.as_deref(), None)?);
     let content = if let Some(sizes) = parts {
         let count = u16::try_from(sizes.len()).map_err(|_| s3_error!(InvalidRequest, "{key:?} has too many parts."))?;
         let (mut extents, mut digests) = (Vec::new(), Vec::new());
         for index in 0..sizes.len() {
             // One session cannot pin every chunk of a large object.
-            let session = Client::new(gateway.clone(), &client.name);
+            let session = Client::new(gateway.clone(), &client.name).with(client.coding.clone());
             let part = write_part(&session, &mut pieces).await?;
             client.pin(part.extent).await?;
             extents.push(part.extent.part(part_checksums.get(index).cloned()));

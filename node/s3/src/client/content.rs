@@ -4,7 +4,7 @@ use std::{collections::VecDeque, ops::Range};
 
 use bytes::Bytes;
 use futures::{
-    StreamExt as _, TryStreamExt as _,
+    StreamExt as _, TryFutureExt as _, TryStreamExt as _,
     future::BoxFuture,
     stream::{self, BoxStream},
 };
@@ -14,6 +14,7 @@ use super::Client;
 use crate::{
     Call, Data, Reply, Result,
     checksum::{Algorithm, Hasher},
+    cipher::{Coding, OVERHEAD_BYTES},
     error::{self, ensure},
     model::{self, Content, Extent, Part},
     wire,
@@ -34,33 +35,42 @@ impl Client {
     ) -> Result<Content> {
         let (mut hasher, mut rest, mut size) = (Hasher::new(algorithm), Bytes::new(), 0);
         let (mut storing, mut extents) = (VecDeque::<BoxFuture<_>>::new(), Vec::new());
+        let mut sealed_hasher = matches!(self.coding, Coding::Customer(..)).then(|| Hasher::new(None));
+        let overhead = if matches!(self.coding, Coding::Opaque) { OVERHEAD_BYTES } else { 0 };
         let last = loop {
-            let chunk = fill(&mut body, &mut rest).await?;
-            size += chunk.len() as u64;
+            let data = fill(&mut body, &mut rest, CHUNK_BYTES + overhead).await?;
+            let Some(length) = data.len().checked_sub(overhead).filter(|length| *length > 0) else { break None };
+            size += length as u64;
             ensure!(
                 size <= OBJECT_BYTES_MAX,
                 EntityTooLarge,
                 "One request stores at most 5 GiB. Use a multipart upload."
             );
-            hasher.update(&chunk);
-            if chunk.len() < CHUNK_BYTES {
-                break chunk;
+            hasher.update(&data);
+            let chunk = self.coding.seal(data)?;
+            if let Some(hasher) = &mut sealed_hasher {
+                hasher.update(&chunk);
+            }
+            let stored = self.clone().store(chunk).map_ok(move |extent| Extent { size: length as u64, ..extent });
+            if length < CHUNK_BYTES {
+                break Some(stored.await?);
             }
             if storing.len() == WINDOW
                 && let Some(oldest) = storing.pop_front()
             {
                 extents.push(oldest.await?);
             }
-            storing.push_back(spawn(self.clone().store(chunk)));
+            storing.push_back(spawn(stored));
         };
-        let last = if last.is_empty() { None } else { Some(self.clone().store(last).await?) };
         extents.extend(futures::future::try_join_all(storing).await?.into_iter().chain(last));
         let extent = if extents.len() > 1 {
             Extent { size, depth: 1, ..self.clone().store(wire::encode(&extents)).await? }
         } else {
             extents.pop().unwrap_or_default()
         };
-        Ok(Content { extent, modified_ms: model::now_ms(), ..hasher.finish() })
+        let mut content = Content { extent, modified_ms: model::now_ms(), ..hasher.finish() };
+        content.plain_md5 = sealed_hasher.map(|it| std::mem::replace(&mut content.md5, it.finish().md5));
+        Ok(content)
     }
 
     pub(crate) async fn join(&self, parts: &[Part]) -> Result<Extent> {
@@ -78,7 +88,11 @@ impl Client {
         if content.multipart.is_none() {
             return Ok(vec![content.extent.part(content.checksum.clone().map(|it| it.value))]);
         }
-        content.extent.parts(&self.load(content.extent).await?)
+        let mut parts = content.extent.parts(&self.load(content.extent).await?)?;
+        for (number, part) in (1..).zip(&mut parts) {
+            part.checksum = part.checksum.take().and_then(|it| self.coding.mask_value(it, content.md5, number));
+        }
+        Ok(parts)
     }
 
     async fn children(&self, extent: Extent) -> Result<Vec<Extent>> {
@@ -116,7 +130,8 @@ impl Client {
     }
 
     async fn slice(self, extent: Extent, range: Range<u64>) -> Result<Bytes> {
-        let data = self.load(extent).await?;
+        let data = self.coding.open(self.load(extent).await?)?;
+        ensure!(data.len() as u64 == extent.size, InternalError, "A chunk does not have the size of its content.");
         let [start, end] = [range.start, range.end].map(|offset| usize::try_from(offset).unwrap_or(usize::MAX));
         data.get(start..end).map(|part| data.slice_ref(part)).ok_or_else(error::unexpected)
     }
@@ -132,6 +147,11 @@ impl Client {
     }
 }
 
+/// The size of the chunks of one encrypted PUT or part.
+pub(crate) const fn sealed_size(size: u64) -> u64 {
+    size.saturating_add(size.div_ceil(CHUNK_BYTES as u64) * OVERHEAD_BYTES as u64)
+}
+
 /// Runs a transfer by itself, so that it does not time out while the client is slow.
 fn spawn<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> BoxFuture<'static, Result<T>> {
     let task = AbortOnDropHandle::new(tokio::spawn(work));
@@ -139,16 +159,16 @@ fn spawn<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'stat
 }
 
 /// The next chunk, which is short only at the end of the body.
-async fn fill(body: &mut BoxStream<'_, Result<Bytes>>, rest: &mut Bytes) -> Result<Bytes> {
+async fn fill(body: &mut BoxStream<'_, Result<Bytes>>, rest: &mut Bytes, size: usize) -> Result<Bytes> {
     let mut chunk = Vec::new();
     loop {
-        if chunk.is_empty() && rest.len() >= CHUNK_BYTES {
-            return Ok(rest.split_to(CHUNK_BYTES));
+        if chunk.is_empty() && rest.len() >= size {
+            return Ok(rest.split_to(size));
         }
-        let piece = rest.split_to(rest.len().min(CHUNK_BYTES - chunk.len()));
-        chunk.reserve_exact((chunk.len() + piece.len()).next_power_of_two() - chunk.len());
+        let piece = rest.split_to(rest.len().min(size - chunk.len()));
+        chunk.reserve_exact((chunk.len() + piece.len()).next_power_of_two().min(size) - chunk.len());
         chunk.extend_from_slice(&piece);
-        if chunk.len() < CHUNK_BYTES
+        if chunk.len() < size
             && let Some(more) = body.try_next().await?
         {
             *rest = more;

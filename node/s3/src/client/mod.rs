@@ -10,9 +10,14 @@ use std::sync::{
 
 use futures::future::BoxFuture;
 
-pub(crate) use self::{content::OBJECT_BYTES_MAX, cursor::Cursor};
+pub(crate) use self::{
+    content::{OBJECT_BYTES_MAX, sealed_size},
+    cursor::Cursor,
+};
 use crate::{
-    Backend, Call, Cell, Data, Reply, Result, Row, error,
+    Backend, Call, Cell, Data, Reply, Result, Row,
+    cipher::Coding,
+    error,
     gateway::{Mutation, Setting},
     model::{self, Bucket, Document, Head, Object, Upload, Version},
     wire::{self, Query, Stored},
@@ -21,6 +26,7 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) name: String,
+    pub(crate) coding: Coding,
     session: Arc<Session>,
 }
 
@@ -38,7 +44,11 @@ struct Index(Arc<dyn Cell>);
 impl Client {
     pub(crate) fn new(backend: Arc<dyn Backend>, bucket: &str) -> Self {
         let id = getrandom::u64().expect("the operating system gives randomness");
-        Self { name: bucket.into(), session: Arc::new(Session { backend, id, pins: 0.into(), seen: 0.into() }) }
+        Self {
+            name: bucket.into(),
+            coding: Coding::Plain,
+            session: Arc::new(Session { backend, id, pins: 0.into(), seen: 0.into() }),
+        }
     }
 
     pub(crate) fn of_index(cell: Arc<dyn Cell>) -> Self {
@@ -46,7 +56,11 @@ impl Client {
     }
 
     pub(crate) fn for_bucket(&self, name: &str) -> Self {
-        Self { name: name.into(), session: self.session.clone() }
+        Self { name: name.into(), ..self.clone() }
+    }
+
+    pub(crate) fn with(&self, coding: Coding) -> Self {
+        Self { coding, ..self.clone() }
     }
 
     pub(crate) async fn get<T: Stored>(&self, row: Row) -> Result<Option<T>> {

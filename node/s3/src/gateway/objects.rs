@@ -161,6 +161,8 @@ impl Condition {
 
 impl Bucket {
     pub(super) fn admit(&self, attributes: &Attributes) -> Result {
+        let is_marked = attributes.encryption.is_none() || self.is_upgraded();
+        ensure!(is_marked, OperationAborted, "The bucket was replaced meanwhile. Try again.");
         if attributes.retention.is_some() || attributes.legal_hold.is_some() { self.require_lock() } else { Ok(()) }
     }
 }

@@ -3,6 +3,7 @@
 mod access;
 mod answers;
 mod archive;
+mod encryption;
 mod history;
 mod user;
 mod world;
