@@ -112,7 +112,7 @@ class BadRequests(unittest.TestCase):
         ]:
             with self.subTest(key=key[:20], headers=list(headers)):
                 self.assertEqual(PHOTOS.signed("PUT", key, b"<a", headers).code, expected)
-        self.assertEqual(code(PHOTOS.get_bucket_website), "NotImplemented")
+        self.assertEqual(code(PHOTOS.get_bucket_replication), "NotImplemented")
         self.assertEqual(code(PHOTOS.get_object, Key="bad"), "NoSuchKey")
 
     def test_a_short_body(self) -> None:
@@ -225,6 +225,14 @@ class Access(unittest.TestCase):
                 self.assertEqual(reply.code, expected)
             self.assertIn(b"<Key>in/a.png</Key>", reply.body)
             self.assertTrue(PHOTOS.read("in/a.png", IfMatch=reply.headers["ETag"]) == b"\r" * MIB)
+
+    def test_a_website_at_the_buckets_hostname(self) -> None:
+        PHOTOS.put_object(Key="index.html", Body=b"welcome", ACL="public-read")
+        PHOTOS.put_bucket_website(WebsiteConfiguration={"IndexDocument": {"Suffix": "index.html"}})
+        host = {"Host": f"photos.{PHOTOS.get_bucket_acl()['Owner']['ID']}.localhost"}
+        self.assertEqual(PHOTOS.plain("GET", "/", b"", host).body, b"welcome")
+        PHOTOS.delete_bucket_website()
+        self.assertEqual(PHOTOS.plain("GET", "/", b"", host).code, "AccessDenied")
 
     def test_public_read_and_cors(self) -> None:
         bucket = created("public")

@@ -35,7 +35,7 @@ actions! {
         GetBucketAcl PutBucketAcl GetBucketCors PutBucketCors GetBucketTagging PutBucketTagging
         GetLifecycleConfiguration PutLifecycleConfiguration GetBucketPublicAccessBlock PutBucketPublicAccessBlock
         GetBucketPolicy PutBucketPolicy DeleteBucketPolicy GetBucketPolicyStatus
-        GetEncryptionConfiguration PutEncryptionConfiguration;
+        GetEncryptionConfiguration PutEncryptionConfiguration GetBucketWebsite PutBucketWebsite DeleteBucketWebsite;
 }
 
 impl Action {

@@ -80,6 +80,8 @@ pub enum Document {
     PublicWrite,
     #[n(8)]
     Encryption,
+    #[n(9)]
+    Website,
 }
 
 #[derive(Clone, Debug, Copy, Default, Encode, Decode)]
@@ -194,6 +196,10 @@ pub struct Attributes {
     #[n(13)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) encryption: Option<String>,
+    /// Where the bucket's website sends a visitor of this object.
+    #[n(14)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) redirect: Option<String>,
 }
 
 #[derive(Clone, Debug, Copy, Encode, Decode, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ use super::{
     acl,
     request::{CONTENT_HEADERS, Parsed},
     tagging,
+    visit::REDIRECT_HEADER,
 };
 use crate::{
     Result,
@@ -40,7 +41,15 @@ pub(super) use attributes;
 impl Attributes {
     pub(super) fn with_headers(self, request: &Parsed) -> Result<Self> {
         let headers = CONTENT_HEADERS.map(|name| request.header(name).map(String::from));
-        let mut texts = headers.iter().flatten().chain(self.metadata.keys()).chain(self.metadata.values());
+        let redirect = request.header(REDIRECT_HEADER).map(String::from);
+        let is_url = |text: &String| ["/", "http://", "https://"].iter().any(|start| text.starts_with(start));
+        ensure!(
+            redirect.as_ref().is_none_or(is_url),
+            InvalidArgument,
+            "A redirect starts with /, http:// or https://."
+        );
+        let mut texts =
+            headers.iter().flatten().chain(&redirect).chain(self.metadata.keys()).chain(self.metadata.values());
         let bytes: usize = texts.clone().map(String::len).sum();
         ensure!(bytes <= METADATA_BYTES_MAX, MetadataTooLarge, "Metadata is limited to {METADATA_BYTES_MAX} bytes.");
         // A form can carry text that a header cannot, which would make the object unreadable.
@@ -64,6 +73,7 @@ impl Attributes {
             expires_ms: date.as_ref().map(model::millis),
             expires_text: expires.filter(|_| date.is_none()),
             storage_class: storage_class(request.header("x-amz-storage-class"))?,
+            redirect,
             ..self
         })
     }

@@ -54,10 +54,11 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
         let changes = input.copy_source != itself
             || input.checksum_algorithm.is_some()
             || input.storage_class.is_some()
+            || attributes.redirect.is_some()
             || attributes.encryption != old.encryption;
         ensure!(changes, InvalidRequest, "Copying an object to itself must replace its metadata.");
-        let Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, .. } = attributes;
-        attributes = Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, ..old };
+        let Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, redirect, .. } = attributes;
+        attributes = Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, redirect, ..old };
     }
     let etag = |name| {
         let parsed = headers.get::<&str>(name).map(|value| dto::ETagCondition::parse_http_header(value.as_bytes()));

@@ -85,4 +85,7 @@ operations! {
     encryption::get_bucket_encryption(GetBucketEncryptionInput) GetBucketEncryptionOutput: GetEncryptionConfiguration
     encryption::delete_bucket_encryption(DeleteBucketEncryptionInput)
         DeleteBucketEncryptionOutput: PutEncryptionConfiguration
+    website::put_bucket_website(PutBucketWebsiteInput) PutBucketWebsiteOutput: PutBucketWebsite
+    website::get_bucket_website(GetBucketWebsiteInput) GetBucketWebsiteOutput: GetBucketWebsite
+    website::delete_bucket_website(DeleteBucketWebsiteInput) DeleteBucketWebsiteOutput: DeleteBucketWebsite
 }

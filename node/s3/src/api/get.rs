@@ -85,7 +85,8 @@ pub(super) async fn head_object(api: &Api, request: S3Request<dto::HeadObjectInp
     Ok(convert!(output => HeadObjectOutput: accept_ranges cache_control content_disposition content_encoding
         content_language content_length content_range content_type e_tag expiration expires last_modified metadata
         object_lock_legal_hold_status object_lock_mode object_lock_retain_until_date parts_count version_id
-        checksum_crc32 checksum_crc32c checksum_crc64nvme checksum_sha1 checksum_sha256 checksum_type storage_class))
+        checksum_crc32 checksum_crc32c checksum_crc64nvme checksum_sha1 checksum_sha256 checksum_type storage_class
+        website_redirect_location))
 }
 
 pub(super) async fn get_object_attributes(
@@ -225,6 +226,7 @@ fn describe(Object { content, attributes, .. }: Object) -> dto::GetObjectOutput 
         last_modified: Some(content.modified()),
         content_type: attributes.content_type.or_else(|| Some("binary/octet-stream".into())),
         storage_class: attributes.storage_class.map(Into::into),
+        website_redirect_location: attributes.redirect,
         expires: attributes.expires_ms.map(model::timestamp),
         metadata: Some(attributes.metadata.into_iter().collect()),
         tag_count: attributes.tags.len().try_into().ok().filter(|count| *count > 0),

@@ -24,6 +24,8 @@ mod acl;
 mod policy;
 mod lock;
 mod cors;
+mod website;
+mod visit;
 
 use std::{
     collections::BTreeMap,
@@ -122,6 +124,9 @@ impl Api {
 
     async fn answer(mut self, body: Body) -> Result<HttpResponse> {
         let chain = signature::verify(&mut self.request, &self.endpoint.keys, crate::model::now_ms())?;
+        if let Some(site) = self.website().await? {
+            return Box::pin(self.visit(site)).await;
+        }
         let payload = Payload::of(&self.request, body, chain)?;
         self.call(Some(payload)).await
     }

@@ -18,7 +18,7 @@ use crate::{
 /// An XML request, with room for 10,000 parts and their checksums.
 const XML_BYTES_MAX: usize = 4 << 20;
 /// Prefixes after `x-amz-`.
-const UNSUPPORTED: &[&str] = &["website-redirect", "grant-", "write-offset", "mfa", "rename-source"];
+const UNSUPPORTED: &[&str] = &["grant-", "write-offset", "mfa", "rename-source"];
 /// What `s3s` takes a write for when it does not know the subresource.
 const FALLBACKS: [&str; 5] = ["put_object", "copy_object", "delete_object", "create_bucket", "delete_bucket"];
 

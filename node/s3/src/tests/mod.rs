@@ -5,6 +5,7 @@ mod answers;
 mod archive;
 mod encryption;
 mod history;
+mod website;
 mod user;
 mod world;
 
