@@ -156,6 +156,16 @@ fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
     println!("{} objects survived", count());
 }
 
+#[test]
+#[ignore = "runs a registry and PostgreSQL"]
+fn dockers_registry_and_pgbackrest_round_trip() {
+    Demo::isolated(3).sh(&format!(
+        "{CLIENTS}; set -a; eval \"$(bocage bucket create store)\"
+        bash $PYTHONPATH/registry.sh
+        runuser -u postgres -- bash -c \"$(cat $PYTHONPATH/pgbackrest.sh)\""
+    ));
+}
+
 /// A small file system over a directory, until it is dropped.
 struct SmallDisk(std::path::PathBuf);
 
