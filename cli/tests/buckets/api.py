@@ -1,4 +1,4 @@
-"""The S3 API on a running mesh. Needs photos.json, reader.json, tenant.json and stranger.json."""
+"""The S3 API on a running mesh. Needs photos.json, reader.json, backup.json, tenant.json and stranger.json."""
 
 import base64
 import hashlib
@@ -107,12 +107,12 @@ class BadRequests(unittest.TestCase):
             ("BadDigest", "?tagging", {"Content-MD5": "A" * 22 + "=="}),
             ("NoSuchUpload", "bad?partNumber=1&uploadId=1", {}),
             ("NotImplemented", "bad?renameObject", {}),
-            ("NotImplemented", "bad", {"x-amz-server-side-encryption": "AES256"}),
+            ("NotImplemented", "bad", {"x-amz-server-side-encryption": "aws:kms"}),
             ("NotImplemented", "bad", {"x-amz-acl": "public-read-write"}),
         ]:
             with self.subTest(key=key[:20], headers=list(headers)):
                 self.assertEqual(PHOTOS.signed("PUT", key, b"<a", headers).code, expected)
-        self.assertEqual(code(PHOTOS.get_bucket_website), "NotImplemented")
+        self.assertEqual(code(PHOTOS.get_bucket_replication), "NotImplemented")
         self.assertEqual(code(PHOTOS.get_object, Key="bad"), "NoSuchKey")
 
     def test_a_short_body(self) -> None:
@@ -175,6 +175,25 @@ class Access(unittest.TestCase):
             {"photos", "vault"}, {it["Name"] for it in Bucket("tenant.json").s3.list_buckets()["Buckets"]}
         )
 
+    def test_a_put_only_key(self) -> None:
+        backup = Bucket("backup.json")
+        backup.s3.upload_fileobj(io.BytesIO(DATA), "photos", "nightly/a")
+        self.assertTrue(PHOTOS.read("nightly/a") == DATA)
+        codes = [code(it, Key="nightly/a") for it in [backup.get_object, backup.delete_object]]
+        self.assertEqual({*codes, code(backup.put_object, Key="a"), code(backup.list_objects)}, {"AccessDenied"})
+
+    def test_a_deny_goes_by_what_the_edge_saw(self) -> None:
+        bucket, claims = created("guarded"), {"X-Forwarded-For": "10.0.0.1", "X-Forwarded-Proto": "https"}
+        for condition, expected in [
+            ({"NotIpAddress": {"aws:SourceIp": "10.0.0.0/8"}}, 403),
+            ({"NotIpAddress": {"aws:SourceIp": "127.0.0.0/8"}}, 200),
+            ({"Bool": {"aws:SecureTransport": "false"}}, 403),
+        ]:
+            deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*", "Condition": condition}
+            bucket.put_bucket_policy(Policy=json.dumps({"Statement": [deny]}))
+            headers = bucket.sign("PUT", "/guarded/a") | claims
+            self.assertEqual(bucket.plain("PUT", "/guarded/a", b"", headers).status, expected)
+
     def test_presigned_urls_and_virtual_hosts(self) -> None:
         url = PHOTOS.presign("PUT", "signed")
         self.assertEqual(PHOTOS.plain("PUT", url, b"1").code, "200")
@@ -185,18 +204,35 @@ class Access(unittest.TestCase):
         self.assertEqual(PHOTOS.plain("GET", "/signed", b"", headers).body, b"1")
 
     def test_post_forms(self) -> None:
-        form = PHOTOS.client(signature_version="s3v4").generate_presigned_post(
-            "photos", "in/${filename}", None, [["content-length-range", 1, 5]]
-        )
+        rules = [["content-length-range", 1, MIB], ["starts-with", "$Content-Type", "image/"]]
+        created_reply = {"success_action_status": "201"}
         part = '--b\r\nContent-Disposition: form-data; name="{}"\r\n\r\n{}\r\n'.format
-        fields = "".join(part(*field) for field in form["fields"].items())
-        for content, expected in [("hello", "204"), ("too long", "EntityTooLarge")]:
-            body = (fields + part('file"; filename="a.txt', content) + "--b--\r\n").encode()
-            self.assertEqual(
-                PHOTOS.plain("POST", "/photos", body, {"Content-Type": "multipart/form-data; boundary=b"}).code,
-                expected,
+        for version, signature in [("s3v4", "x-amz-signature"), ("s3", "signature")]:
+            form = PHOTOS.client(signature_version=version).generate_presigned_post(
+                "photos", "in/${filename}", created_reply | {"Content-Type": "image/png"}, [*rules, created_reply]
             )
-        self.assertEqual(PHOTOS.read("in/a.txt"), b"hello")
+            for changes, size, expected in [
+                ({}, MIB + 1, "EntityTooLarge"),
+                ({"Content-Type": "image/png, text/html"}, 1, "AccessDenied"),
+                ({"key": "out"}, 1, "AccessDenied"),
+                ({"acl": "public-read"}, 1, "AccessDenied"),
+                ({signature: "0000"}, 1, "SignatureDoesNotMatch"),
+                ({}, MIB, "201"),
+            ]:
+                fields = "".join(part(*field) for field in (form["fields"] | changes).items())
+                body = (fields + part('file"; filename="a.png', "\r" * size) + "--b--\r\n").encode()
+                reply = PHOTOS.plain("POST", "/photos", body, {"Content-Type": "multipart/form-data; boundary=b"})
+                self.assertEqual(reply.code, expected)
+            self.assertIn(b"<Key>in/a.png</Key>", reply.body)
+            self.assertTrue(PHOTOS.read("in/a.png", IfMatch=reply.headers["ETag"]) == b"\r" * MIB)
+
+    def test_a_website_at_the_buckets_hostname(self) -> None:
+        PHOTOS.put_object(Key="index.html", Body=b"welcome", ACL="public-read")
+        PHOTOS.put_bucket_website(WebsiteConfiguration={"IndexDocument": {"Suffix": "index.html"}})
+        host = {"Host": f"photos.{PHOTOS.get_bucket_acl()['Owner']['ID']}.localhost"}
+        self.assertEqual(PHOTOS.plain("GET", "/", b"", host).body, b"welcome")
+        PHOTOS.delete_bucket_website()
+        self.assertEqual(PHOTOS.plain("GET", "/", b"", host).code, "AccessDenied")
 
     def test_public_read_and_cors(self) -> None:
         bucket = created("public")
@@ -210,10 +246,6 @@ class Access(unittest.TestCase):
             "Resource": "arn:aws:s3:::public/open/*",
         }
         bucket.put_bucket_policy(Policy=json.dumps({"Statement": [allow]}))
-        self.assertEqual(
-            code(bucket.put_bucket_policy, Policy=json.dumps({"Statement": allow | {"Effect": "Deny"}})),
-            "NotImplemented",
-        )
         self.assertEqual(
             [bucket.plain("GET", it, b"", host).status for it in ["/open/a", "/b", "/c", "/"]], [200, 200, 403, 403]
         )

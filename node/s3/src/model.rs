@@ -21,7 +21,8 @@ use crate::{
     wire,
 };
 
-pub(crate) const FORMAT: u32 = 1;
+/// The newest format of the index. A cell stays at 1 until a bucket needs something that older nodes must not ignore.
+pub const FORMAT: u32 = 2;
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
 /// The row that every commit swaps, which makes commits serial across gateways.
@@ -57,7 +58,7 @@ pub struct Bucket {
 
 #[derive(Clone, Debug, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[cbor(index_only)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub enum Document {
     #[n(0)]
     Cors,
@@ -69,6 +70,18 @@ pub enum Document {
     Policy,
     #[n(4)]
     Lock,
+    /// Empty. It marks format 2 for readers: an older node cannot decode the row, and so cannot serve the bucket.
+    #[n(5)]
+    Upgraded,
+    #[n(6)]
+    PublicAccessBlock,
+    /// Empty. It stands for the ACL `public-read-write`.
+    #[n(7)]
+    PublicWrite,
+    #[n(8)]
+    Encryption,
+    #[n(9)]
+    Website,
 }
 
 #[derive(Clone, Debug, Copy, Default, Encode, Decode)]
@@ -95,6 +108,22 @@ pub struct Extent {
     pub(crate) depth: u8,
 }
 
+/// An entry in a multipart object's list: an [`Extent`], as which it also decodes, and the part's checksum.
+#[derive(Encode, Decode)]
+pub(crate) struct Part {
+    #[cbor(n(0), with = "minicbor::bytes")]
+    hash: [u8; 32],
+    #[n(1)]
+    chunk_bytes: u32,
+    #[n(2)]
+    pub(crate) size: u64,
+    #[n(3)]
+    depth: u8,
+    /// By the object's algorithm.
+    #[n(4)]
+    pub(crate) checksum: Option<String>,
+}
+
 /// The data of an object or a part.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct Content {
@@ -109,6 +138,9 @@ pub struct Content {
     /// The id of the multipart upload that made it, and its number of parts.
     #[n(4)]
     pub(crate) multipart: Option<(u64, u16)>,
+    /// With SSE-C, `md5` is of the ciphertext. This one only serves to check `Content-MD5`.
+    #[cbor(skip)]
+    pub(crate) plain_md5: Option<[u8; 16]>,
 }
 
 /// A version or a delete marker.
@@ -152,6 +184,22 @@ pub struct Attributes {
     pub(crate) retention: Option<Retention>,
     #[n(10)]
     pub(crate) legal_hold: Option<bool>,
+    /// An `Expires` header that is not a date.
+    #[n(11)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expires_text: Option<String>,
+    /// `None` for `STANDARD`.
+    #[n(12)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) storage_class: Option<String>,
+    /// An envelope of [`crate::cipher`].
+    #[n(13)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) encryption: Option<String>,
+    /// Where the bucket's website sends a visitor of this object.
+    #[n(14)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) redirect: Option<String>,
 }
 
 #[derive(Clone, Debug, Copy, Encode, Decode, Serialize, Deserialize)]
@@ -286,6 +334,10 @@ impl Bucket {
         self.documents.get(&kind).map(wire::from_xml).transpose()
     }
 
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.documents.contains_key(&Document::Upgraded)
+    }
+
     pub(crate) fn has_lock(&self) -> bool {
         self.documents.contains_key(&Document::Lock)
     }
@@ -299,6 +351,15 @@ impl Bucket {
 impl Extent {
     pub(crate) const fn chunk(&self) -> Chunk {
         Chunk { hash: Hash(self.hash), size: self.chunk_bytes }
+    }
+
+    pub(crate) const fn part(self, checksum: Option<String>) -> Part {
+        Part { hash: self.hash, chunk_bytes: self.chunk_bytes, size: self.size, depth: self.depth, checksum }
+    }
+
+    /// Like [`Self::children`], for a multipart object.
+    pub(crate) fn parts(&self, list: &[u8]) -> Result<Vec<Part>> {
+        self.children(list).and_then(|_| wire::decode(list))
     }
 
     /// Decodes this extent's chunk as a list.

@@ -82,13 +82,15 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
     let mesh = Demo::isolated(4);
     mesh.sh(CREATE);
     mesh.sh("bocage bucket keys create photos --read-only -o json >reader.json
+        bocage bucket keys create photos --allow put --prefix nightly/ -o json >backup.json
         bocage bucket keys create --tenant -o json >tenant.json
         bocage --key stranger.key bucket create photos -o json >stranger.json");
     mesh.python("-m api");
     mesh.sh(&format!("{CLIENTS}; set -a; eval \"$(bocage bucket create backups)\"; bash $PYTHONPATH/clients.sh"));
     assert_eq!(mesh.listing("reader.json", 3), "200");
     assert_eq!(mesh.listing("tenant.json", 3), "InvalidAccessKeyId", "the key names only the first node");
-    for file in ["reader.json", "tenant.json"] {
+    assert!(mesh.sh("bocage bucket keys list").contains("put in nightly/"));
+    for file in ["reader.json", "backup.json", "tenant.json"] {
         mesh.sh(&format!("bocage bucket keys revoke $(grep -oP 'B[KT]\\w{{60,}}' {file})"));
         assert_eq!(mesh.listing(file, 0), "InvalidAccessKeyId");
     }
@@ -103,6 +105,19 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
     within(PATIENCE, "its chunks are erased", || {
         mesh.indices().all(|node| !mesh.dir(node).join("buckets").join(backups["cell"].as_str().unwrap()).exists())
     });
+}
+
+#[test]
+fn encrypted_objects_and_key_rights_survive_an_export() {
+    let mesh = Demo::isolated(3);
+    mesh.sh(&format!("{CREATE}; bocage bucket keys create photos --allow get -o json >reader.json"));
+    mesh.python("-m encrypted write photos.json");
+    mesh.sh("bocage export photos photos.tar; bocage bucket rm photos --yes --purge; bocage import photos.tar");
+    mesh.python("-m encrypted read reader.json");
+    assert_eq!(mesh.listing("reader.json", 0), "AccessDenied");
+    for node in mesh.indices() {
+        mesh.sh(&format!("! grep -rq 'no disk may show' {}", mesh.dir(node).join("buckets").display()));
+    }
 }
 
 #[test]
@@ -139,6 +154,16 @@ fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
         mesh.await_replicas(|_, _| true);
     }
     println!("{} objects survived", count());
+}
+
+#[test]
+#[ignore = "runs a registry and PostgreSQL"]
+fn dockers_registry_and_pgbackrest_round_trip() {
+    Demo::isolated(3).sh(&format!(
+        "{CLIENTS}; set -a; eval \"$(bocage bucket create store)\"
+        bash $PYTHONPATH/registry.sh
+        runuser -u postgres -- bash -c \"$(cat $PYTHONPATH/pgbackrest.sh)\""
+    ));
 }
 
 /// A small file system over a directory, until it is dropped.

@@ -1,7 +1,7 @@
 //! The listings of objects, versions and uploads.
 
 use data_encoding::BASE64URL_NOPAD;
-use s3s::{S3Request, dto, s3_error};
+use s3s::{S3Request, dto, s3_error, xml::SerializeContent as _};
 
 use super::{Api, url_encode};
 use crate::{
@@ -34,12 +34,8 @@ pub(super) fn page_size(wanted: Option<i32>) -> Result<usize> {
     Ok(wanted.map_err(|_| s3_error!(InvalidArgument, "The page size is negative."))?.min(PAGE_MAX))
 }
 
-pub(super) fn standard<T: From<String>>() -> T {
-    "STANDARD".to_owned().into()
-}
-
 impl Listing {
-    async fn open(
+    fn open(
         client: &Client,
         rows: Row,
         delimiter: Option<String>,
@@ -48,7 +44,6 @@ impl Listing {
         encoding: Option<&dto::EncodingType>,
     ) -> Result<Self> {
         ensure!(encoding.is_none_or(|it| it.as_str() == "url"), InvalidArgument, "The only encoding type is url.");
-        client.bucket().await?;
         let mut listing = Self {
             prefix: rows.key.clone(),
             cursor: client.scan(rows, after.map(Into::into)),
@@ -130,7 +125,7 @@ impl Listing {
                 e_tag: Some(content.etag()),
                 last_modified: Some(content.modified()),
                 size: Some(content.size()),
-                storage_class: Some(standard()),
+                storage_class: Some(head.object.attributes.class()),
                 owner: owner.clone(),
                 ..Default::default()
             });
@@ -168,8 +163,7 @@ pub(super) async fn list_objects(
     let (client, rows) = (api.client(&input.bucket), Row::head(&input.bucket, &input.prefix.unwrap_or_default()));
     let marker = input.marker.unwrap_or_default();
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())
-            .await?;
+        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())?;
     Ok(dto::ListObjectsOutput {
         contents: Some(listing.objects(Some(api.owner())).await?),
         name: Some(input.bucket),
@@ -201,8 +195,7 @@ pub(super) async fn list_objects_v2(
     };
     let after = input.continuation_token.as_ref().map(decode).transpose()?.max(input.start_after.clone());
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, after.as_deref(), input.max_keys, input.encoding_type.as_ref())
-            .await?;
+        Listing::open(&client, rows, input.delimiter, after.as_deref(), input.max_keys, input.encoding_type.as_ref())?;
     Ok(dto::ListObjectsV2Output {
         contents: Some(listing.objects((input.fetch_owner == Some(true)).then(|| api.owner())).await?),
         name: Some(input.bucket),
@@ -227,9 +220,8 @@ pub(super) async fn list_object_versions(
     let (client, rows) = (api.client(&input.bucket), Row::head(&input.bucket, &input.prefix.unwrap_or_default()));
     let (marker, id) = (input.key_marker.unwrap_or_default(), input.version_id_marker.unwrap_or_default());
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())
-            .await?;
-    let (has_history, mut found) = (client.bucket().await?.versioning.is_some(), Vec::new());
+        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_keys, input.encoding_type.as_ref())?;
+    let (has_history, mut found) = (api.target().bucket.versioning.is_some(), Vec::new());
     if !id.is_empty()
         && listing.shows(&marker)
         && let Some(head) = client.get::<Head>(Row::head(&input.bucket, &marker)).await?
@@ -241,31 +233,7 @@ pub(super) async fn list_object_versions(
     while let Some((key, head)) = listing.next(|_| true).await? {
         found.extend(listing.versions(&client, &key, head, u64::MAX, has_history).await?);
     }
-    let (mut versions, mut markers) = (Vec::new(), Vec::new());
-    for (key, object, is_latest) in found {
-        let (key, is_latest, owner) = (Some(key), Some(is_latest), Some(api.owner()));
-        let (version_id, last_modified) = (Some(object.version_id()), Some(object.content.modified()));
-        if object.is_marker {
-            markers.push(dto::DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id });
-        } else {
-            let (e_tag, size, storage_class) =
-                (Some(object.content.etag()), Some(object.content.size()), Some(standard()));
-            versions.push(dto::ObjectVersion {
-                e_tag,
-                is_latest,
-                key,
-                last_modified,
-                owner,
-                size,
-                storage_class,
-                version_id,
-                ..Default::default()
-            });
-        }
-    }
-    Ok(dto::ListObjectVersionsOutput {
-        versions: Some(versions),
-        delete_markers: Some(markers),
+    let output = dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
         key_marker: Some(listing.encode(&marker)),
         version_id_marker: Some(id),
@@ -278,7 +246,36 @@ pub(super) async fn list_object_versions(
         common_prefixes: Some(listing.prefixes),
         encoding_type: input.encoding_type,
         ..Default::default()
-    })
+    };
+    // `s3s` would list all delete markers before all versions.
+    api.reply_xml("ListVersionsResult", |xml| {
+        output.serialize_content(xml)?;
+        found.into_iter().try_for_each(|(key, object, is_latest)| {
+            let (key, is_latest, owner) = (Some(key), Some(is_latest), Some(api.owner()));
+            let (version_id, last_modified) = (Some(object.version_id()), Some(object.content.modified()));
+            if object.is_marker {
+                return xml.content(
+                    "DeleteMarker",
+                    &dto::DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id },
+                );
+            }
+            let (e_tag, size, storage_class) =
+                (Some(object.content.etag()), Some(object.content.size()), Some(object.attributes.class()));
+            let version = dto::ObjectVersion {
+                e_tag,
+                is_latest,
+                key,
+                last_modified,
+                owner,
+                size,
+                storage_class,
+                version_id,
+                ..Default::default()
+            };
+            xml.content("Version", &version)
+        })
+    })?;
+    Ok(output)
 }
 
 pub(super) async fn list_multipart_uploads(
@@ -288,8 +285,7 @@ pub(super) async fn list_multipart_uploads(
     let (client, rows) = (api.client(&input.bucket), Row::uploads(&input.bucket, &input.prefix.unwrap_or_default()));
     let (marker, after) = (input.key_marker.unwrap_or_default(), input.upload_id_marker.unwrap_or_default());
     let mut listing =
-        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_uploads, input.encoding_type.as_ref())
-            .await?;
+        Listing::open(&client, rows, input.delimiter, Some(&marker), input.max_uploads, input.encoding_type.as_ref())?;
     let mut rest: Vec<u64> = client.get(Row::uploads(&input.bucket, &marker)).await?.unwrap_or_default();
     rest.retain(|id| !after.is_empty() && listing.shows(&marker) && model::id(*id) > after);
     let (mut next, mut uploads) = (Some((marker.clone(), rest)), Vec::new());
@@ -304,7 +300,7 @@ pub(super) async fn list_multipart_uploads(
                     initiated: Some(model::timestamp(upload.created_ms)),
                     initiator: Some(api.initiator()),
                     owner: Some(api.owner()),
-                    storage_class: Some(standard()),
+                    storage_class: Some(upload.attributes.class()),
                     ..Default::default()
                 });
             }

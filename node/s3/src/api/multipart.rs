@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use data_encoding::HEXLOWER;
 use s3s::{
     S3ErrorCode, S3Request,
     crypto::{Checksum as _, Md5},
@@ -15,6 +16,7 @@ use crate::{
     client::Client,
     error::{self, ensure},
     gateway::Mutation,
+    lifecycle::Rules,
     model::{self, Content, Object, Upload, Version},
 };
 
@@ -39,8 +41,9 @@ pub(super) async fn create_multipart_upload(
         InvalidRequest,
         "A FULL_OBJECT checksum must be a CRC."
     );
-    let upload =
-        Upload { key: input.key.clone(), attributes: attributes!(input), algorithm, is_composite, ..Upload::default() };
+    let mut attributes = attributes!(api, input);
+    api.encrypt(&mut attributes).await?;
+    let upload = Upload { key: input.key.clone(), attributes, algorithm, is_composite, ..Upload::default() };
     Ok(dto::CreateMultipartUploadOutput {
         upload_id: Some(model::id(api.client(&input.bucket).commit(Mutation::Initiate(upload)).await?.sequence)),
         bucket: Some(input.bucket),
@@ -53,43 +56,69 @@ pub(super) async fn create_multipart_upload(
 
 pub(super) async fn complete_multipart_upload(
     api: &Api,
-    S3Request { input, uri, .. }: S3Request<dto::CompleteMultipartUploadInput>,
+    S3Request { input, .. }: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> Result<dto::CompleteMultipartUploadOutput> {
     let (client, key, id) = (api.client(&input.bucket), input.key.clone(), model::parse_id(&input.upload_id));
-    let object = match complete(&client, input).await {
+    let (rules, md5) = (Rules::of(&api.target().bucket)?, named_md5(&input));
+    let object = match complete(api, input).await {
         // A client repeats the request if it lost the response.
         Err(error) if matches!(error.code(), S3ErrorCode::NoSuchUpload | S3ErrorCode::InvalidPart) => {
-            let (_, current) = api.client(&client.name).object(&key, Version::Current).await?;
-            current.filter(|it| it.content.multipart.is_some_and(|(upload, _)| Some(upload) == id)).ok_or(error)?
+            let (_, current) = api.endpoint.client(&client.name).object(&key, Version::Current).await?;
+            current
+                .filter(|it| {
+                    it.content.md5 == md5 && it.content.multipart.is_some_and(|(upload, _)| Some(upload) == id)
+                })
+                .ok_or(error)?
         }
         result => result?,
     };
     let mut output = dto::CompleteMultipartUploadOutput {
-        location: uri.to_string().split('?').next().map(Into::into),
+        location: api.request.uri.to_string().split('?').next().map(Into::into),
+        expiration: rules.header(&key, &object),
         bucket: Some(client.name),
         key: Some(key),
         e_tag: Some(object.content.etag()),
         version_id: object.new_version_id(),
         ..Default::default()
     };
-    output.checksum_type = object.content.show_checksum(fields!(output));
+    output.checksum_type = api.coding(&object.attributes)?.mask(object.content).show_checksum(fields!(output));
     Ok(output)
 }
 
-async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput) -> Result<Object> {
-    let (upload, Upload { revision, algorithm, is_composite, .. }) =
-        client.upload(&input.key, &input.upload_id).await?;
+/// The digest in the `ETag` of an object with the parts that the request names.
+fn named_md5(input: &dto::CompleteMultipartUploadInput) -> [u8; 16] {
+    let parts = input.multipart_upload.iter().flat_map(|it| it.parts.iter().flatten());
+    let digests = parts.map(|part| HEXLOWER.decode(part.e_tag.as_ref()?.value().as_bytes()).ok());
+    Md5::checksum(&digests.collect::<Option<Vec<_>>>().unwrap_or_default().concat())
+}
+
+async fn complete(api: &Api, mut input: dto::CompleteMultipartUploadInput) -> Result<Object> {
+    let (upload, Upload { revision, algorithm, is_composite, attributes, .. }) =
+        api.client.upload(&input.key, &input.upload_id).await?;
+    // As in S3, only checksums need the customer's key here.
+    let client =
+        &if algorithm.is_some() { api.unlock(&attributes)? } else { api.client.with(api.coding(&attributes)?) };
     let named = input.multipart_upload.take().and_then(|it| it.parts).unwrap_or_default();
     let parts = choose(named, stored_parts(client, upload, 0, PARTS_MAX.into()).await?)?;
     let claimed = Checksum::take(fields!(input))?;
     // An upload that named no algorithm can still end with a CRC of the whole.
     let kind =
         algorithm.map(|it| (it, is_composite)).or(claimed.as_ref().map(|it| (it.algorithm, it.value.contains('-'))));
-    let extents: Vec<_> = parts.iter().map(|part| part.extent).collect();
+    let checksum = kind.and_then(|(algorithm, is_composite)| Checksum::of_parts(algorithm, is_composite, &parts));
+    let is_comparable =
+        claimed.as_ref().is_none_or(|it| Some(it.algorithm) == checksum.as_ref().map(|it| it.algorithm))
+            && input.checksum_type.as_ref().zip(kind).is_none_or(|(named, kind)| *named == checksum::kind(kind.1));
+    ensure!(is_comparable, InvalidRequest, "The upload was not created with this checksum algorithm and type.");
+    let md5 = Md5::checksum(&parts.iter().flat_map(|part| part.md5).collect::<Vec<_>>());
+    let listed = |(number, part): (u32, Content)| {
+        let own = checksum.as_ref().and(part.checksum);
+        part.extent.part(own.and_then(|it| client.coding.mask_value(it.value, md5, number)))
+    };
+    let parts: Vec<_> = (1..).zip(parts).map(listed).collect();
     let content = Content {
-        extent: client.join(&extents, 2).await?,
-        md5: Md5::checksum(&parts.iter().flat_map(|part| part.md5).collect::<Vec<_>>()),
-        checksum: kind.and_then(|(algorithm, is_composite)| Checksum::of_parts(algorithm, is_composite, &parts)),
+        extent: client.join(&parts).await?,
+        md5,
+        checksum,
         multipart: Some((upload, parts.len().try_into().unwrap_or(PARTS_MAX))),
         ..Content::default()
     };
@@ -100,7 +129,7 @@ async fn complete(client: &Client, mut input: dto::CompleteMultipartUploadInput)
         "The parts have {} bytes.",
         content.size()
     );
-    let condition = put::condition(input.if_match, input.if_none_match);
+    let (content, condition) = (client.coding.mask(content), put::condition(input.if_match, input.if_none_match));
     client.commit(Mutation::Complete { key: input.key, upload, revision, content, condition }).await
 }
 
@@ -130,7 +159,7 @@ async fn stored_parts(client: &Client, upload: u64, after: u16, limit: usize) ->
     while parts.len() < limit
         && let Some((key, content)) = rows.next().await?
     {
-        parts.insert(model::parse_part(&key)?.1.into(), content);
+        parts.insert(model::parse_part(&key)?.1.into(), client.coding.mask(content));
     }
     Ok(parts)
 }
@@ -155,6 +184,7 @@ pub(super) async fn list_parts(
     let (client, limit, after) =
         (api.client(&input.bucket), list::page_size(input.max_parts)?, input.part_number_marker.unwrap_or(0));
     let (upload, details) = client.upload(&input.key, &input.upload_id).await?;
+    let client = client.with(api.coding(&details.attributes)?);
     let stored = stored_parts(&client, upload, after.max(0).try_into().unwrap_or(PARTS_MAX), limit + 1).await?;
     let show = |(number, content): (&i32, &Content)| {
         let mut part = dto::Part {
@@ -180,7 +210,7 @@ pub(super) async fn list_parts(
         upload_id: Some(input.upload_id),
         initiator: Some(api.initiator()),
         owner: Some(api.owner()),
-        storage_class: Some(list::standard()),
+        storage_class: Some(details.attributes.class()),
         ..Default::default()
     })
 }

@@ -18,6 +18,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use super::{FORMAT, Record, Settings, Version, to_io};
 use crate::{
     Data, Gateway, Result,
+    cipher::{self, Coding, MANAGED},
     client::Client,
     error::{self, ensure},
     gateway::{Mutation, Setting},
@@ -85,6 +86,7 @@ impl Import {
         ensure!(bucket.format <= FORMAT, InvalidRequest, "A newer version of Bocage wrote this archive.");
         match self.client(bucket).mutate(Mutation::Create(Bucket::default())).await {
             Err(error) if *error.code() != S3ErrorCode::BucketAlreadyOwnedByYou => Err(error),
+            _ if bucket.format > 1 => self.client(bucket).upgrade(&Bucket::default()).await,
             _ => Ok(()),
         }
     }
@@ -132,7 +134,14 @@ impl Import {
             Setting::Document(kind, Some(Data(text.into())))
         });
         let flags = bucket.versioning.map(Setting::Versioning).into_iter().chain([Setting::Public(bucket.is_public)]);
-        for setting in flags.chain(documents) {
+        let mut settings: Vec<_> = flags.chain(documents).collect();
+        // What restricts access comes before what grants it.
+        settings.sort_by_key(|setting| match setting {
+            Setting::Document(Document::PublicAccessBlock, _) => 0,
+            Setting::Document(Document::Policy, _) => 1,
+            _ => 2,
+        });
+        for setting in settings {
             bridge::wait(async { client.mutate(Mutation::Configure(setting)).await.map_err(to_io) })?;
         }
         Ok(())
@@ -141,19 +150,34 @@ impl Import {
 
 /// An empty piece ends each part.
 async fn store(gateway: Arc<Gateway>, client: Client, version: Version, mut pieces: mpsc::Receiver<Bytes>) -> Result {
-    let Version { key, path, sequence, is_versioned, modified_ms, etag, checksum, parts, attributes } = version;
+    let Version {
+        key,
+        path,
+        sequence,
+        is_versioned,
+        modified_ms,
+        etag,
+        checksum,
+        parts,
+        part_checksums,
+        mut attributes,
+    } = version;
+    if attributes.encryption.as_deref() == Some(MANAGED) {
+        attributes.encryption = Some(cipher::new_envelope(None));
+    }
+    let client = client.with(Coding::of(attributes.encryption.as_deref(), None)?);
     let content = if let Some(sizes) = parts {
         let count = u16::try_from(sizes.len()).map_err(|_| s3_error!(InvalidRequest, "{key:?} has too many parts."))?;
         let (mut extents, mut digests) = (Vec::new(), Vec::new());
-        for _ in 0..count {
+        for index in 0..sizes.len() {
             // One session cannot pin every chunk of a large object.
-            let session = Client::new(gateway.clone(), &client.name);
+            let session = Client::new(gateway.clone(), &client.name).with(client.coding.clone());
             let part = write_part(&session, &mut pieces).await?;
             client.pin(part.extent).await?;
-            extents.push(part.extent);
+            extents.push(part.extent.part(part_checksums.get(index).cloned()));
             digests.extend(part.md5);
         }
-        let (extent, md5) = (client.join(&extents, 2).await?, Md5::checksum(&digests));
+        let (extent, md5) = (client.join(&extents).await?, Md5::checksum(&digests));
         Content { extent, md5, multipart: Some((sequence, count)), ..Content::default() }
     } else {
         write_part(&client, &mut pieces).await?

@@ -15,7 +15,8 @@ use crate::{
     model::{Attributes, Document},
 };
 
-const FORMAT: u32 = 1;
+/// For a bucket whose index has that format. Others are written as 1, which older nodes import.
+const FORMAT: u32 = 2;
 
 /// The JSON entries of an archive.
 #[derive(Serialize, Deserialize)]
@@ -49,6 +50,8 @@ struct Version {
     checksum: Option<Checksum>,
     /// The size of each part, if a multipart upload made it.
     parts: Option<Vec<u64>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    part_checksums: Vec<String>,
     attributes: Attributes,
 }
 

@@ -10,17 +10,23 @@ use std::sync::{
 
 use futures::future::BoxFuture;
 
-pub(crate) use self::{content::OBJECT_BYTES_MAX, cursor::Cursor};
+pub(crate) use self::{
+    content::{OBJECT_BYTES_MAX, sealed_size},
+    cursor::Cursor,
+};
 use crate::{
-    Backend, Call, Cell, Data, Reply, Result, Row, error,
-    gateway::Mutation,
-    model::{self, Bucket, Head, Object, Upload, Version},
+    Backend, Call, Cell, Data, Reply, Result, Row,
+    cipher::Coding,
+    error,
+    gateway::{Mutation, Setting},
+    model::{self, Bucket, Document, Head, Object, Upload, Version},
     wire::{self, Query, Stored},
 };
 
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) name: String,
+    pub(crate) coding: Coding,
     session: Arc<Session>,
 }
 
@@ -38,7 +44,11 @@ struct Index(Arc<dyn Cell>);
 impl Client {
     pub(crate) fn new(backend: Arc<dyn Backend>, bucket: &str) -> Self {
         let id = getrandom::u64().expect("the operating system gives randomness");
-        Self { name: bucket.into(), session: Arc::new(Session { backend, id, pins: 0.into(), seen: 0.into() }) }
+        Self {
+            name: bucket.into(),
+            coding: Coding::Plain,
+            session: Arc::new(Session { backend, id, pins: 0.into(), seen: 0.into() }),
+        }
     }
 
     pub(crate) fn of_index(cell: Arc<dyn Cell>) -> Self {
@@ -46,7 +56,11 @@ impl Client {
     }
 
     pub(crate) fn for_bucket(&self, name: &str) -> Self {
-        Self { name: name.into(), session: self.session.clone() }
+        Self { name: name.into(), ..self.clone() }
+    }
+
+    pub(crate) fn with(&self, coding: Coding) -> Self {
+        Self { coding, ..self.clone() }
     }
 
     pub(crate) async fn get<T: Stored>(&self, row: Row) -> Result<Option<T>> {
@@ -56,6 +70,17 @@ impl Client {
 
     pub(crate) async fn bucket(&self) -> Result<Bucket> {
         self.get(Row::bucket(&self.name)).await?.ok_or_else(error::no_bucket)
+    }
+
+    /// Saves a write the round trip to a quorum. Only a change through another gateway can be missing.
+    pub(crate) async fn recent_bucket(&self) -> Result<Bucket> {
+        let query = Query::Get(vec![Row::bucket(&self.name)]);
+        if let Reply::Values(_, mut values) = self.call(Call::Query { seen: Some(0), query }).await?
+            && let Some(bucket) = decode(values.pop().flatten())?
+        {
+            return Ok(bucket);
+        }
+        self.bucket().await
     }
 
     pub(crate) async fn object(&self, key: &str, version: Version) -> Result<(Bucket, Option<Object>)> {
@@ -85,6 +110,14 @@ impl Client {
             self.call(Call::Mutate { session, pins, bucket: self.name.clone(), mutation: Box::new(mutation) }).await?;
         self.session.seen.store(0, SeqCst);
         if let Reply::Mutated(object) = reply { Ok(object.map(|it| *it)) } else { Err(error::unexpected()) }
+    }
+
+    /// Shuts out older nodes, before a write that they would misread. An older gateway rejects this.
+    pub(crate) async fn upgrade(&self, bucket: &Bucket) -> Result {
+        if !bucket.is_upgraded() {
+            self.mutate(Mutation::Configure(Setting::Document(Document::Upgraded, Some(Data::default())))).await?;
+        }
+        Ok(())
     }
 
     /// For mutations that always name a version.

@@ -1,7 +1,12 @@
 //! Races and faults that a test on real daemons cannot time. Those tests are in `cli/tests`.
 
+mod access;
+mod answers;
 mod archive;
+mod encryption;
 mod history;
+mod website;
+mod user;
 mod world;
 
 use std::{fs, time::Duration};
