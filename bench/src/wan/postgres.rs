@@ -12,7 +12,8 @@ use crate::{machines::until, process::output};
 
 /// As many branches as clients, because each transaction locks one until it commits.
 const FILL: &str = "pgbench -i -s 8 && psql -c checkpoint";
-const INIT: &str = "initdb --data-checksums --auth=trust --no-locale && echo 'host all,replication all all trust' >$PGDATA/pg_hba.conf";
+const INIT: &str = "initdb --data-checksums --auth=trust --no-locale &&
+    echo 'host all,replication all all trust' >$PGDATA/pg_hba.conf";
 const SERVE: &str = "exec postgres -h '*' -k '' -c jit=off";
 const SYNCHRONISE: &str =
     r#"psql -c "alter system set synchronous_standby_names = 'ANY 1 (*)'" -c 'select pg_reload_conf()'"#;
