@@ -50,8 +50,10 @@ pub struct Upstream {
     is_draining: AtomicBool,
 }
 
+type Connecting = BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
+
 #[derive(Clone)]
-struct Connector(Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> + Send + Sync>);
+struct Connector(Arc<dyn Fn() -> Connecting + Send + Sync>);
 
 impl Connection for Box<dyn PeerStream> {
     fn connected(&self) -> Connected {
