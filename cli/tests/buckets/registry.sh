@@ -9,9 +9,11 @@ storage:
   s3: {regionendpoint: "$AWS_ENDPOINT_URL", region: $AWS_REGION, bucket: $BUCKET_NAME, rootdirectory: /registry,
     accesskey: $AWS_ACCESS_KEY_ID, secretkey: $AWS_SECRET_ACCESS_KEY, encrypt: true, storageclass: REDUCED_REDUNDANCY}
 END
+# Debian's registry cannot start with a custom bundle.
+unset AWS_CA_BUNDLE
 docker-registry serve registry.yml &>registry.log &
 trap 'kill $!' EXIT
-curl -fs --retry 8 --retry-connrefused http://127.0.0.1:5001/v2/
+curl -fs --retry 30 --retry-delay 1 --retry-connrefused http://127.0.0.1:5001/v2/
 
 # Above 32 MiB, the registry copies a layer in parts.
 head -c 35000000 /dev/urandom >data
