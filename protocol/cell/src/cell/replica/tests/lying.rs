@@ -19,8 +19,8 @@ use crate::cell::{
     data::{DataBug, PlantedDataBug},
     header::{Header, Voucher},
     history::Incident,
-    replica::{Note, audit::root, letter},
-    state::{ANCHOR_KEY, RULES_MAX, fixture},
+    replica::{Note, Replica, announce::SUPPORTED, audit::root, letter},
+    state::{ANCHOR_KEY, RULES_MAX, RULES_OF_INTEGRITY, fixture},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -83,7 +83,7 @@ impl Story {
     fn new(seed: u64) -> Self {
         let config = CellConfig { snapshot_entries: 40, ..CellConfig::default() };
         let knobs =
-            Knobs { delay_us: (5_000, 40_000), config, places: true, rules: Some(RULES_MAX), ..Knobs::default() };
+            Knobs { delay_us: (5_000, 40_000), config, places: true, rules: Some(SUPPORTED.get()), ..Knobs::default() };
         let mut world = World::new(seed, 3, 1, knobs);
         world.run(2 * SECOND);
         world.propose(world.leading(), world.write(1, vec![fixture::set(STORE, "mark", "genuine")]), SECOND);
@@ -251,10 +251,11 @@ impl Story {
     fn check(&self, lie: Lie, fault: Option<Fault>) -> Result<(), &'static str> {
         let require = |holds: bool, otherwise| holds.then_some(()).ok_or(otherwise);
         let (world, sites) = (&self.world, self.honest.map(|it| &self.world.sites[it]));
+        let copies =
+            || sites.iter().flat_map(|it| [it.replica.as_ref().and_then(Replica::state), it.kept.as_ref()]).flatten();
+        require(copies().all(is_genuine), "a forged state was installed")?;
         require(sites.iter().all(|it| it.left.is_none()), "an honest voter has left")?;
         let states = self.honest.map(|it| world.state(it));
-        let copies = || states.into_iter().chain(sites.iter().filter_map(|it| it.kept.as_ref()));
-        require(copies().all(is_genuine), "a forged state was installed")?;
         require(states[0].encode() == states[1].encode(), "the honest voters differ")?;
         let (liar, named) = (world.sites[self.liar].host.node(), states[0].integrity().named);
         require(named.iter().all(|it| it.at.node == liar), "an honest operator is named")?;
@@ -271,6 +272,14 @@ impl Story {
         let is_told = events.iter().any(|it| matches!(it.change.incident(), Some(Incident::SetAside { .. })));
         require(is_told, "the tenant is not told")
     }
+}
+
+/// For seeds that were found by a search. Another state machine version would give them other histories.
+fn replay(seed: u64, lie: Lie) -> Result<(), &'static str> {
+    let newest = SUPPORTED.replace(RULES_OF_INTEGRITY);
+    let result = run(seed, lie);
+    SUPPORTED.set(newest);
+    result
 }
 
 fn run(seed: u64, lie: Lie) -> Result<(), &'static str> {
@@ -313,7 +322,7 @@ fn a_snapshot_hides_no_lie_and_a_forker_elects_no_second_leader() {
         (82, Lie::OldDisk),
         (70, Lie::Fork),
     ] {
-        assert_eq!(run(seed, lie), Ok(()), "seed {seed}, {lie:?}");
+        assert_eq!(replay(seed, lie), Ok(()), "seed {seed}, {lie:?}");
     }
 }
 
@@ -333,7 +342,7 @@ fn each_missing_protection_is_caught() {
     }
     // Few seeds need this protection.
     let _planted = PlantedDataBug::new(Some(DataBug::ForgottenCopy));
-    assert_eq!(run(82, Lie::OldDisk), Err("the liar is not named"));
+    assert_eq!(replay(82, Lie::OldDisk), Err("the liar is not named"));
 }
 
 #[test]
