@@ -1,5 +1,5 @@
-//! Keys that are stolen, on the demo's five processes: from the word of its owner on, how long has the thief? Prints what
-//! `docs/benchmarks.md` quotes: `cargo test --release --workspace --test integration stolen:: -- --nocapture`.
+//! Keys that are stolen, on the demo's five processes: from the word of its owner on, how long has the thief? Prints the
+//! times: `cargo test --release --workspace --test integration stolen:: -- --nocapture`.
 use std::{
     fs, thread,
     time::{Duration, Instant},

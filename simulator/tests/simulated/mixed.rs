@@ -107,7 +107,7 @@ fn the_newest_version_says_the_same_in_fewer_bytes() {
     assert!(newest < previous, "{newest} and {previous} B/s for each node");
 }
 
-/// The figure in `docs/benchmarks.md`. Minutes: `cargo test --release --workspace --test simulated -- mixed:: --ignored --nocapture`
+/// Takes minutes: `cargo test --release --workspace --test simulated -- mixed:: --ignored --nocapture`
 #[test]
 #[ignore = "minutes: every scenario that ships, with half of its nodes at the previous wire version"]
 fn every_scenario_that_ships_passes_mixed() {

@@ -35,7 +35,7 @@ fn wordpress_keeps_a_post_and_an_upload() {
     assert!(get(path).unwrap() == mesh.sh("cat numbers.txt").trim_end());
 }
 
-/// Also prints the memory that it took, for docs/benchmarks.md.
+/// Also prints the memory that it took.
 #[test]
 #[ignore = "slow: .ci/full hosting"]
 fn a_two_gib_image_deploys_after_an_interruption() {

@@ -85,7 +85,7 @@ fn sent(links: &Links, count: u32) -> Vec<u32> {
     came
 }
 
-/// Prints a figure of docs/benchmarks.md.
+/// Prints its measurement.
 #[test]
 fn a_round_trip_takes_twice_the_delay() {
     let links = raise(&["a", "b"], Link::taking(MS * 40));
