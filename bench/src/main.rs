@@ -30,6 +30,7 @@ mod h2load;
 mod images;
 mod peers;
 mod wan;
+mod instructions;
 mod growth;
 mod overload;
 mod table;
@@ -49,7 +50,7 @@ struct Args {
     /// The binary to measure [default: bocage beside this one]
     #[arg(long, global = true, value_name = "FILE")]
     bocage: Option<PathBuf>,
-    /// How often each is run [default: 20, or 3 for peers and wan]
+    /// How often each is run [default: 20, or 3 for peers, wan and instructions]
     #[arg(long, global = true, value_name = "N")]
     runs: Option<usize>,
     /// One JSON document instead of Markdown
@@ -122,6 +123,8 @@ enum What {
     Peers(peers::Options),
     /// Private connections, volumes, pgbench and S3 on three nodes with delayed, limited links; needs root
     Wan(wan::Options),
+    /// Count instructions per request under callgrind, and fail on a rise of a tenth; needs root
+    Instructions(instructions::Options),
     /// Check that cost grows no faster than the containers, parked apps or files
     Growth(growth::Args),
     /// Offer an app many times the writes that it can serve, and check that its cell keeps its quorum
@@ -160,7 +163,11 @@ enum What {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
-    let runs = args.runs.unwrap_or(if matches!(args.what, What::Peers(_) | What::Wan(_)) { 3 } else { 20 });
+    let runs = args.runs.unwrap_or(if matches!(args.what, What::Peers(_) | What::Wan(_) | What::Instructions(_)) {
+        3
+    } else {
+        20
+    });
     if let What::Hostile { kind, seconds, target, traitor } = &args.what {
         println!("{}", flood::attack(*kind, *seconds, target, traitor).await?);
         return Ok(ExitCode::SUCCESS);
@@ -185,6 +192,9 @@ async fn main() -> anyhow::Result<ExitCode> {
         return growth::run(&bocage, options, args.json).await;
     }
     let mut figures: Vec<Figure> = Vec::new();
+    if let What::Instructions(options) = &args.what {
+        figures.extend(instructions::measure(&bocage, options, runs).await?);
+    }
     if let What::Overload { seconds } = args.what {
         figures.extend(overload::measure(&bocage, seconds).await?);
     }

@@ -40,6 +40,11 @@ impl Figure {
         Self { name: name.to_owned(), unit, at_most: Some(at_most), counts: Counts::Worst, runs }
     }
 
+    /// Held by its median run.
+    pub(crate) fn median(name: &str, unit: &'static str, at_most: f64, runs: Vec<f64>) -> Self {
+        Self { counts: Counts::Median, ..Self::worst(name, unit, at_most, runs) }
+    }
+
     /// Told for understanding.
     pub(crate) fn told(name: &str, unit: &'static str, runs: Vec<f64>) -> Self {
         Self { name: name.to_owned(), unit, at_most: None, counts: Counts::Worst, runs }

@@ -1,0 +1,92 @@
+//! User-space instructions per request, against recorded figures. Unlike CPU time, they hardly depend on the machine.
+mod callgrind;
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, bail, ensure};
+
+use crate::{
+    demo::{Bocage, Demo},
+    peers::{cases::Route, load::Load, subject::Subject},
+    table::{Figure, count, median},
+};
+
+/// Each path's name in `peers`, and its requests per run. One client sends them, because batching depends on timing.
+const PATHS: [(&str, Route, usize); 8] = [
+    ("hello", Route::Hello, 400),
+    ("hello-remote", Route::HelloRemote, 300),
+    ("put-1", Route::Put, 100),
+    ("get", Route::Get, 200),
+    ("file", Route::File, 1_500),
+    ("container", Route::Container, 1_000),
+    ("container-remote", Route::ContainerRemote, 500),
+    ("container-volume", Route::ContainerVolume, 1_000),
+];
+const RISE_MAX: f64 = 1.1;
+const IDLE: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct Options {
+    /// The recorded figures, such as bench/instructions.json
+    file: PathBuf,
+    /// Replace them with this run's
+    #[arg(long)]
+    write: bool,
+}
+
+pub(crate) async fn measure(bocage: &Bocage, options: &Options, runs: usize) -> anyhow::Result<Vec<Figure>> {
+    ensure!(runs > 0, "--runs must be at least 1");
+    let (counts, file) = (count_paths(bocage, runs).await?, &options.file);
+    if options.write {
+        let medians: BTreeMap<_, _> = counts.iter().map(|(name, runs)| (name, median(runs.iter().copied()))).collect();
+        fs::write(file, serde_json::to_string_pretty(&medians)? + "\n")?;
+    }
+    let text = fs::read(file).with_context(|| format!("cannot read {}\nCreate it with --write", file.display()))?;
+    let recorded: BTreeMap<String, f64> = serde_json::from_slice(&text)?;
+    let compare = |(name, runs)| {
+        let before = recorded.get(name).with_context(|| format!("{name} is not recorded\nAdd it with --write"))?;
+        Ok(Figure::median(&format!("{name}, recorded as {before}"), "", (before * RISE_MAX).floor(), runs))
+    };
+    counts.into_iter().map(compare).collect()
+}
+
+async fn count_paths(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<(&'static str, Vec<f64>)>> {
+    let scratch = tempfile::tempdir()?;
+    let mut subject = Subject::new(callgrind::demo(bocage, scratch.path())?);
+    let mut loads = Vec::new();
+    for (name, route, _) in PATHS {
+        eprintln!("deploying {name}");
+        let Load::Http(load) = subject.load(route).await.context(name)? else { bail!("{name} is not plain HTTP") };
+        loads.push(load);
+    }
+    let (demo, mut counts) = (&subject.demo, Vec::new());
+    for ((name, route, requests), load) in PATHS.into_iter().zip(loads) {
+        let send = |requests| load.send(1, requests)?.successes(route.body_bytes()).map(drop).context(name);
+        send(requests / 4)?;
+        // Heartbeats and timers cost per second, so a slow machine would charge each request more for them.
+        let (idle, idle_s) = during(demo, || {
+            std::thread::sleep(IDLE);
+            Ok(())
+        })?;
+        let run = |_| {
+            let (all, seconds) = during(demo, || send(requests))?;
+            let background = idle / idle_s * seconds;
+            eprintln!("{name}: {all} instructions in {seconds:.1} s, {background:.0} of them in the background");
+            Ok(((all - background) / count(requests)).round())
+        };
+        counts.push((name, (0..runs).map(run).collect::<anyhow::Result<_>>()?));
+    }
+    Ok(counts)
+}
+
+/// Instructions and seconds.
+fn during(demo: &Demo, work: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<(f64, f64)> {
+    let (before, began) = (callgrind::instructions(demo)?, Instant::now());
+    work()?;
+    Ok((callgrind::instructions(demo)? - before, began.elapsed().as_secs_f64()))
+}
