@@ -54,6 +54,8 @@ fn every_state_survives_a_failover_a_restore_restarts_and_a_recovery() {
     let (_first, data) = cluster.attach(0, 1);
     let mut model = vec![step(&data, 0)];
     cluster.keep_history(HOUR);
+    // A new history survives a crash only after the checkpoint that it starts in the background.
+    sleep(Duration::from_secs(1));
     model.extend((1..5).map(|number| step(&data, number)));
     cluster.kill(0);
     let (_second, data) = cluster.attach(1, 2);
