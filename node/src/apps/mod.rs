@@ -37,6 +37,8 @@ use tokio::{
 pub(crate) use self::{control::Executor, host::Host};
 use crate::handle::{Ask, NodeHandle};
 
+/// An event is lost if its cell has no quorum for this long.
+const RECORD_MAX: Duration = Duration::from_mins(1);
 /// The time for a query or report of the daemon's own.
 const ASK_MAX: Duration = Duration::from_secs(10);
 /// Concurrent reads of single apps. Further ones wait, or a pass of every reconciler over a few hundred apps would fill
@@ -92,6 +94,18 @@ impl Apps {
 
     pub(crate) async fn report(&self, app: &Description, action: HostAction) -> Result<(), Refusal> {
         self.submit(app, action).await.map(drop)
+    }
+
+    /// Submits a report for the timeline, and repeats it through an election.
+    pub(crate) async fn record(&self, cell: CellId, action: HostAction) {
+        let submit = async {
+            while let Some(app) = self.get(cell).await.filter(|app| app.history().is_some())
+                && self.report(&app, action.clone()).await.is_err()
+            {
+                sleep(Duration::from_secs(2)).await;
+            }
+        };
+        let _ = tokio::time::timeout(RECORD_MAX, submit).await;
     }
 
     /// Returns the record's new version. Fails with `Conflict` if it has changed since `app` was read.

@@ -58,7 +58,7 @@ async fn report(host: Arc<Host>, Crash { cell, service, error, exhausted }: Cras
         // The rest is a backtrace, which the app's log has.
         None => HostAction::Note(Note::Crashed { service, error: error.lines().next().unwrap_or_default().to_owned() }),
     };
-    super::record(host, cell, action).await;
+    host.apps.record(cell, action).await;
 }
 
 /// The first call finds none, because the previous daemon reported those of the pods that outlived it.

@@ -19,14 +19,14 @@ use std::{sync::Arc, time::Duration};
 
 use bocage_protocol::{
     cell::{
-        Answer, Barrier, Description, HostAction, Query,
+        Answer, Barrier, Description, Query,
         history::{Event, Incident},
     },
     command::{Command, Reply},
     id::CellId,
     refusal::{Code, Refusal},
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::{
     apps::Host,
@@ -37,8 +37,6 @@ use crate::{
 
 /// The time for a read from any one replica.
 const READ_MAX: Duration = Duration::from_secs(10);
-/// An event is lost if its cell has no quorum for this long.
-const RECORD_MAX: Duration = Duration::from_mins(1);
 
 /// The background work, which never ends.
 pub(crate) async fn run(workloads: Arc<Workloads>, outbound: Arc<Outbound>) {
@@ -53,22 +51,12 @@ pub(crate) async fn run(workloads: Arc<Workloads>, outbound: Arc<Outbound>) {
     );
 }
 
-/// Submits a report for the timeline, and repeats it through an election.
-async fn record(host: Arc<Host>, cell: CellId, action: HostAction) {
-    let submit = async {
-        while let Some(app) = host.apps.get(cell).await.filter(|app| app.history().is_some())
-            && host.apps.report(&app, action.clone()).await.is_err()
-        {
-            sleep(Duration::from_secs(2)).await;
-        }
-    };
-    let _ = timeout(RECORD_MAX, submit).await;
-}
-
 /// Waits briefly for the event, and then keeps trying in the background. Older rules have no incidents.
 pub(crate) async fn record_incident(host: &Arc<Host>, app: &Description, incident: Incident) {
     if app.rollout().is_some() {
-        let _ = timeout(Duration::from_secs(2), tokio::spawn(record(host.clone(), app.cell, incident.report()))).await;
+        let (host, cell) = (host.clone(), app.cell);
+        let recording = tokio::spawn(async move { host.apps.record(cell, incident.report()).await });
+        let _ = timeout(Duration::from_secs(2), recording).await;
     }
 }
 
