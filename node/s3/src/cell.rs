@@ -8,12 +8,14 @@ use futures::future::BoxFuture;
 use minicbor::{Decode, Encode};
 use s3s::s3_error;
 
-use crate::{Data, Message, Reply, Result, error, model::Extent, wire::Query};
+use crate::{Data, Message, Reply, Result, error, model::Extent};
 
 /// Rows in one read or write of a cell.
 pub(crate) const ROWS_MAX: usize = 64;
+/// Keys in one listing of a cell.
+pub(crate) const LIST_KEYS_MAX: u32 = 1_000;
 /// A page of a scan ends once its values exceed this.
-const PAGE_BYTES_MAX: usize = 1 << 20;
+pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
 
 pub type Node = [u8; 32];
 
@@ -84,34 +86,6 @@ pub trait Cell: Send + Sync + 'static {
 }
 
 impl dyn Cell {
-    pub(crate) async fn query(&self, seen: Option<u64>, query: Query) -> Result<Reply> {
-        match query {
-            Query::Get(rows) => {
-                let (index, values) = self.get(seen, rows).await?;
-                Ok(Reply::Values(index, values.into_iter().map(|it| Some(Data(it?.bytes))).collect()))
-            }
-            Query::Scan { prefix, after, limit } => self.scan(seen, prefix, after, limit).await,
-        }
-    }
-
-    async fn scan(&self, seen: Option<u64>, prefix: Row, after: Option<String>, limit: u32) -> Result<Reply> {
-        let (mut index, keys) = self.list(seen, prefix.clone(), after, limit).await?;
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        for keys in keys.chunks(ROWS_MAX) {
-            let wanted = keys.iter().map(|key| Row { table: prefix.table.clone(), key: key.clone() }).collect();
-            let (read_at, values) = self.get(Some(index), wanted).await?;
-            index = read_at;
-            for (key, value) in keys.iter().zip(values).filter_map(|(key, value)| Some((key, value?.bytes))) {
-                bytes += value.len();
-                rows.push((key.clone(), Data(value)));
-                if bytes > PAGE_BYTES_MAX {
-                    return Ok(Reply::Page { index, rows, next: Some(key.clone()) });
-                }
-            }
-        }
-        Ok(Reply::Page { index, rows, next: keys.last().filter(|_| keys.len() == limit as usize).cloned() })
-    }
-
     /// The nearest intact copy. `None`: a quorum answered, and no node that answered has one.
     pub(crate) async fn fetch(&self, extent: Extent) -> Result<Option<Bytes>> {
         let Members { voters, learners } = self.members();

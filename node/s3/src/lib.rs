@@ -1,8 +1,8 @@
 //! S3 buckets over a replicated key-value index and replicated chunks. See `docs/design/buckets.md`.
 //!
 //! ```text
-//!   HTTP ─► Endpoint ──Call──► Gateway ─┬─► Cell: the index
-//!                                       └──Message──► a Replica on each voter: the chunks
+//!   HTTP ─► Endpoint ──Call──► Gateway ─┬─► Cell: the index's newest rows, and the root of its pages
+//!                                       └──Message──► a Replica on each voter: the chunks and pages
 //! ```
 //!
 //! The daemon supplies consensus and transport through [`Cell`] and [`Backend`].
@@ -12,6 +12,7 @@ mod api;
 mod client;
 mod gateway;
 mod replica;
+mod index;
 mod cell;
 mod wire;
 mod model;
@@ -30,7 +31,7 @@ mod tests;
 pub use api::{Body, Credential, Endpoint, REGION, access_key_id, error_response, peek_form};
 pub use cell::{Cell, Members, Node, Row, Value};
 pub use error::{Error, Result};
-pub use gateway::{Gateway, INDEX_BYTES_MAX, Limits};
+pub use gateway::{Filling, Gateway, INDEX_BYTES_MAX, Limits};
 pub use model::FORMAT as INDEX_FORMAT;
 pub use replica::{Health, Replica, Snapshot};
 pub use rights::{Right, Rights};
@@ -51,6 +52,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         api::fuzz(bytes),
         archive::is_record(bytes),
         replica::is_history(bytes),
+        index::Page::decode(&bytes.to_vec().into()).is_some(),
     ]
     .contains(&true)
 }

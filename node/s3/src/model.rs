@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use bocage_blob::{Chunk, Hash};
+use bocage_blob::{Chunk, Hash, Owner};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use minicbor::{Decode, Encode};
 use s3s::{
@@ -39,6 +39,19 @@ pub(crate) struct Root {
     pub(crate) index_bytes: u64,
     #[n(4)]
     pub(crate) buckets: u64,
+}
+
+/// The tree of the heads and older versions that have left the cell.
+#[derive(Clone, Debug, Copy, Default, PartialEq, Encode, Decode)]
+pub(crate) struct Pages {
+    /// Without a chunk if the tree is empty.
+    #[n(0)]
+    pub(crate) root: Extent,
+    #[n(1)]
+    pub(crate) rows: u64,
+    /// Of their keys and values.
+    #[n(2)]
+    pub(crate) bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, Encode, Decode)]
@@ -82,6 +95,9 @@ pub enum Document {
     Encryption,
     #[n(9)]
     Website,
+    /// Empty. Some of its rows are in the pages, which an older node would miss if it could decode this one.
+    #[n(10)]
+    Paged,
 }
 
 #[derive(Clone, Debug, Copy, Default, Encode, Decode)]
@@ -269,6 +285,15 @@ impl Row {
         Self::new("b", name)
     }
 
+    pub(crate) fn pages() -> Self {
+        Self::new("bucket", "pages")
+    }
+
+    /// A deleted bucket whose tombstones have yet to reach the pages.
+    pub(crate) fn removed(name: &str) -> Self {
+        Self::new("t", name)
+    }
+
     pub(crate) fn usage(bucket: &str) -> Self {
         Self::new("s", bucket)
     }
@@ -280,6 +305,12 @@ impl Row {
     /// The prefix of a key's archived versions. The key is hashed, because it may be as long as the cell allows.
     pub(crate) fn versions(bucket: &str, key: &str) -> Self {
         Self::within('v', bucket, digest(key, 24))
+    }
+
+    /// [`Self::versions`] for the key of this [`Self::version`].
+    pub(crate) fn versions_of_key(mut self) -> Self {
+        self.key.truncate(self.key.floor_char_boundary(32));
+        self
     }
 
     /// Newer versions sort first.
@@ -307,6 +338,28 @@ impl Row {
     /// The prefix of every row in this row's table.
     pub(crate) fn all(self) -> Self {
         Self { key: String::new(), ..self }
+    }
+
+    pub(crate) fn is_within(&self, prefix: &Self) -> bool {
+        self.table == prefix.table && self.key.starts_with(&prefix.key)
+    }
+
+    pub(crate) fn is_bucket(&self) -> bool {
+        self.table == "b"
+    }
+
+    /// Whether it is a head or an older version, which may leave the cell for the pages.
+    pub(crate) fn is_paged(&self) -> bool {
+        self.table.starts_with(['o', 'v'])
+    }
+
+    /// The version in this row's value, if it is a head or an older version.
+    pub(crate) fn object_in(&self, value: &[u8]) -> Option<Object> {
+        match self.table.as_bytes().first()? {
+            b'o' => wire::decode(value).ok().map(|head: Head| head.object),
+            b'v' => wire::decode(value).ok(),
+            _ => None,
+        }
     }
 
     fn within(kind: char, bucket: &str, key: impl Into<String>) -> Self {
@@ -349,6 +402,12 @@ impl Bucket {
 }
 
 impl Extent {
+    /// One chunk.
+    pub(crate) fn of(owner: Owner, data: &[u8]) -> Self {
+        let Chunk { hash, size } = Chunk::of(owner, data);
+        Self { hash: hash.0, chunk_bytes: size, size: size.into(), depth: 0 }
+    }
+
     pub(crate) const fn chunk(&self) -> Chunk {
         Chunk { hash: Hash(self.hash), size: self.chunk_bytes }
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Cell, INDEX_BYTES_MAX, Result, Row,
     client::Client,
-    model::{Bucket, Root, Usage},
+    model::{Bucket, Pages, Root, Usage},
     policy::Policy,
 };
 
@@ -20,9 +20,12 @@ pub struct Summary {
     pub objects: u64,
     /// Including the parts of open uploads.
     pub bytes: u64,
-    /// Of the whole cell.
+    /// The rows of the whole cell that are in its memory.
     pub index_bytes: u64,
     pub index_limit_bytes: u64,
+    /// The rows that have moved to disk, which have no limit of their own.
+    #[serde(default)]
+    pub index_disk_bytes: u64,
     /// `off`, `enabled` or `suspended`.
     pub versioning: String,
     /// By its policy or ACL. Single objects may be public regardless.
@@ -34,6 +37,7 @@ pub struct Summary {
 pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>> {
     let client = Client::of_index(cell);
     let root: Root = client.get(Row::root()).await?.unwrap_or_default();
+    let pages: Pages = client.get(Row::pages()).await?.unwrap_or_default();
     let (mut buckets, mut all) = (client.scan(Row::bucket(prefix), None), Vec::new());
     while let Some((name, bucket)) = buckets.next::<Bucket>().await? {
         let Usage { objects, bytes } = client.get(Row::usage(&name)).await?.unwrap_or_default();
@@ -43,6 +47,7 @@ pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>
             bytes,
             index_bytes: root.index_bytes,
             index_limit_bytes: INDEX_BYTES_MAX,
+            index_disk_bytes: pages.bytes,
             versioning: bucket.versioning.map_or("off", |on| if on { "enabled" } else { "suspended" }).into(),
             public: Policy::of(&name, &bucket)?.exposes(&bucket),
             object_lock: bucket.has_lock(),

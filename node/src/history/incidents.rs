@@ -71,6 +71,15 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         }
         Incident::VolumeFilling { volume, percent: FULL_PERCENT.. } => (ERROR, format!("Volume {volume} is full.")),
         Incident::VolumeFilling { volume, percent } => (WARNING, format!("Volume {volume} is {percent}% full.")),
+        Incident::BucketFilling { is_index: false, percent } => (
+            WARNING,
+            format!("The bucket has used {percent}% of its size limit. Raise it with `bocage bucket update --size`."),
+        ),
+        Incident::BucketFilling { is_index: true, percent } => {
+            let advice = "Locked objects and open uploads stay there, and so does the rest while it cannot be written \
+                to disk. See `bocage bucket status`";
+            (WARNING, format!("The bucket's index has used {percent}% of its room in memory. {advice}."))
+        }
         Incident::VolumesRecovered { complete_until } => {
             let which = complete_until.map_or("Recent writes".into(), |it| format!("Writes after {}", rfc3339(it)));
             (WARNING, format!("Recovered the volumes from one copy. {which} may be lost."))

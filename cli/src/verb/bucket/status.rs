@@ -80,12 +80,14 @@ impl Shown {
         let Summary { bucket, objects, bytes, index_bytes, index_limit_bytes, versioning, public, object_lock, .. } =
             &self.summary;
         let limit = self.size_limit_bytes.map(|limit| format!(" of {}", say::in_bytes(limit))).unwrap_or_default();
+        let [memory, memory_limit, disk] =
+            [*index_bytes, *index_limit_bytes, self.summary.index_disk_bytes].map(say::in_bytes);
         let facts = [
             format!("Bucket       {bucket}{}", if *public { " (public)" } else { "" }),
             format!("Endpoint     {}", self.endpoint),
             format!("Objects      {objects}"),
             format!("Size         {}{limit}", say::in_bytes(*bytes)),
-            format!("Index        {} of {}", say::in_bytes(*index_bytes), say::in_bytes(*index_limit_bytes)),
+            format!("Index        {memory} of {memory_limit} in memory, {disk} on disk"),
             format!("Versioning   {versioning}{}\n", if *object_lock { ", with object lock" } else { "" }),
         ];
         let rows = self.replicas.iter().map(|it| {

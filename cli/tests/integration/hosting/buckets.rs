@@ -121,6 +121,37 @@ fn encrypted_objects_and_key_rights_survive_an_export() {
 }
 
 #[test]
+fn an_index_on_disk_survives_its_gateways_node_and_is_in_snapshots() {
+    let mesh = Demo::isolated(4);
+    mesh.sh(CREATE);
+    let first = mesh.host_of("photos");
+    let edge = mesh.field(mesh.indices().rfind(|node| *node != first).unwrap(), "edge");
+    let run = |step: &str, key: &str| mesh.python(&format!("-m paged {step} {key}.json http://{edge}"));
+    run("fill", "photos");
+    within(PATIENCE, "the rows have left the cell", || {
+        let status = mesh.json("bucket status photos");
+        status["index_bytes"].as_u64() < Some(1 << 20) && status["index_disk_bytes"].as_u64() > Some(3 << 20)
+    });
+    run("delete", "photos");
+    let taken = mesh.json("bucket snapshot photos");
+    assert!((0..3).all(|it| taken[it]["id"] == taken[0]["id"] && taken[it]["objects"] == 500), "{taken}");
+    mesh.sh(&format!("bocage bucket restore photos {} --to again -o json >again.json", taken[0]["id"]));
+    run("verify", "again");
+
+    mesh.burn(first);
+    mesh.await_replicas(|node, _| node != first);
+    run("verify", "photos");
+}
+
+#[test]
+fn an_event_warns_before_the_size_limit() {
+    let mesh = Demo::isolated(3);
+    mesh.sh(&format!("{CREATE} --size 5MiB"));
+    assert_eq!(mesh.workload("overfill", 0).trim(), "QuotaExceeded");
+    within(PATIENCE, "the event is recorded", || mesh.sh("bocage events photos").contains("80% of its size limit"));
+}
+
+#[test]
 #[ignore = "waits for two repairs"]
 fn no_acknowledged_object_is_lost_with_two_nodes_flipped_bits_and_a_drain() {
     let mesh = Demo::isolated(6);

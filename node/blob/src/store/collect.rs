@@ -8,7 +8,7 @@ use std::{
 
 use bocage_task::lock;
 
-use super::{Store, layout::PackId};
+use super::{Store, layout::PackId, marks::Marks};
 use crate::{Chunk, Hash, Owner, Result, batch};
 
 /// A pack with less garbage is not worth rewriting.
@@ -34,20 +34,6 @@ impl Collector {
 
     pub(super) fn active_pins(&self, owner: Owner) -> Vec<Arc<Mutex<Marks>>> {
         lock(&self.writers).iter().filter(|(other, _)| *other == owner).filter_map(|(_, pins)| pins.upgrade()).collect()
-    }
-}
-
-/// A set of chunks, by 8 bytes of their hashes. A collision only delays freeing a chunk.
-#[derive(Default)]
-pub(super) struct Marks(HashSet<[u8; 8]>);
-
-impl Marks {
-    pub(super) fn insert(&mut self, chunk: &Chunk) {
-        self.0.insert(chunk.hash.0.as_chunks().0[0]);
-    }
-
-    fn contains(&self, chunk: &Chunk) -> bool {
-        self.0.contains(&chunk.hash.0.as_chunks::<8>().0[0])
     }
 }
 
@@ -148,7 +134,7 @@ impl Sweep<'_> {
         for root in self.store.0.catalog.roots(self.owner) {
             if self.roots.insert(root) {
                 let Some(tree) = self.store.0.catalog.load(root)? else { return Ok(false) };
-                tree.chunks().for_each(|chunk| self.marks.insert(&chunk));
+                tree.chunks().for_each(|chunk| _ = self.marks.insert(&chunk));
             }
         }
         Ok(true)

@@ -7,6 +7,7 @@ mod upload;
 mod reader;
 mod writer;
 mod collect;
+mod marks;
 mod set;
 mod catalog;
 mod packs;

@@ -9,7 +9,7 @@ use std::{
 use bocage_task::lock;
 use bytes::Bytes;
 
-use super::{Quota, Store, collect::Marks, layout::PackId, upload::Purpose};
+use super::{Quota, Store, layout::PackId, marks::Marks, upload::Purpose};
 use crate::{
     Chunk, Error, Owner, Result,
     batch::{self, Record},
@@ -107,6 +107,7 @@ impl ChunkSet {
     /// Call this before reading the index that says what is live.
     pub fn collect(&self) -> Result<Collection> {
         let live = self.store.0.collector.pins(self.owner);
+        lock(&live).make_compact();
         Ok(Collection { set: self.clone(), packs: self.store.0.packs.list(self.owner)?, live })
     }
 }
@@ -114,6 +115,12 @@ impl ChunkSet {
 impl Collection {
     pub fn keep(&self, chunk: &Chunk) {
         lock(&self.live).insert(chunk);
+    }
+
+    /// Like [`Self::keep`], and returns false if the chunk was kept or put before, or very rarely by chance.
+    #[must_use]
+    pub fn mark(&self, chunk: &Chunk) -> bool {
+        lock(&self.live).insert(chunk)
     }
 
     /// Sweeps the next pack. Returns the bytes that had to be rewritten, or `None` after the last pack.

@@ -8,7 +8,7 @@ use std::{
 
 use bocage_task::lock;
 
-use super::{Store, collect::Marks, upload::Purpose};
+use super::{Store, marks::Marks, upload::Purpose};
 use crate::{
     Chunk, Owner, Result, Tree,
     batch::{self, BATCH_BYTES_MAX, BATCH_CHUNKS_MAX},

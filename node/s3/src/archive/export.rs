@@ -13,9 +13,10 @@ use super::{FORMAT, Record, Settings, Version, to_io};
 use crate::{
     Replica, Row,
     cipher::{Coding, MANAGED},
-    client::sealed_size,
+    client::{Client, sealed_size},
+    index::Index,
     model::{self, Bucket, Extent, Head, Object, Root},
-    wire::{self, Stored},
+    wire::Stored,
 };
 
 type Rows = BTreeMap<Row, Bytes>;
@@ -42,19 +43,20 @@ impl Export {
     /// Open multipart uploads are left out.
     #[must_use]
     pub fn read(self, index: Rows) -> Reader {
+        let index = Client::new(Arc::new(Index::captured(index.into(), self.replica.page_reader())), "");
         bridge::produce(move |output| {
             let mut tar = Tar::new(output);
             scan::<Root>(&index, Row::root()).try_for_each(|root| root?.1.check().map(drop).map_err(to_io))?;
-            for bucket in scan(&index, Row::bucket("")) {
+            for bucket in scan::<Bucket>(&index, Row::bucket("")) {
                 let (name, bucket) = bucket?;
-                self.bucket(&mut tar, &index, name, bucket)?;
+                self.bucket(&mut tar, &index, &name, bucket)?;
             }
             record(&mut tar, "_end.json", &Record::End)?;
             tar.finish()
         })
     }
 
-    fn bucket(&self, tar: &mut Tar<'_>, index: &Rows, name: &str, bucket: Bucket) -> io::Result<()> {
+    fn bucket(&self, tar: &mut Tar<'_>, index: &Client, name: &str, bucket: Bucket) -> io::Result<()> {
         let format = if bucket.is_upgraded() { FORMAT } else { 1 };
         let Bucket { versioning, is_public, documents, .. } = bucket;
         let documents = documents.iter().map(|(kind, text)| (*kind, String::from_utf8_lossy(&text.0).into())).collect();
@@ -62,11 +64,12 @@ impl Export {
         record(tar, &format!("{name}/bucket.json"), &Record::Bucket(settings))?;
         for head in scan::<Head>(index, Row::head(name, "")) {
             let (key, Head { object: newest, .. }) = head?;
+            let key = &key;
             let older: Vec<(_, Object)> = scan(index, Row::versions(name, key)).collect::<Result<_, _>>()?;
             for (_, object) in older.into_iter().rev().filter(|it| it.1.sequence < newest.sequence) {
                 self.version(tar, name, key, object, false)?;
             }
-            let is_directory = scan::<Head>(index, Row::head(name, &format!("{key}/"))).next().is_some();
+            let is_directory = scan::<Head>(index, Row::head(name, &format!("{key}/"))).next().transpose()?.is_some();
             self.version(tar, name, key, newest, is_path(key) && !is_directory)?;
         }
         Ok(())
@@ -139,10 +142,9 @@ impl Read for Chunks<'_> {
     }
 }
 
-pub(crate) fn scan<T: Stored>(index: &Rows, prefix: Row) -> impl Iterator<Item = io::Result<(&str, T)>> {
-    let rows = index.range(prefix.clone()..);
-    let rows = rows.take_while(move |(row, _)| row.table == prefix.table && row.key.starts_with(&prefix.key));
-    rows.map(|(row, value)| Ok((&row.key[..], wire::decode(value).map_err(to_io)?)))
+fn scan<T: Stored>(index: &Client, prefix: Row) -> impl Iterator<Item = io::Result<(String, T)>> {
+    let mut rows = index.scan(prefix, None);
+    std::iter::from_fn(move || bridge::wait(async { rows.next().await.map_err(to_io) }).transpose())
 }
 
 fn is_path(key: &str) -> bool {

@@ -7,7 +7,6 @@ use std::{collections::BTreeMap, io};
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::export::scan;
 pub use self::{export::Export, import::import};
 use crate::{
     Error,

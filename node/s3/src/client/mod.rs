@@ -19,6 +19,7 @@ use crate::{
     cipher::Coding,
     error,
     gateway::{Mutation, Setting},
+    index::{Index, Reader, SCAN_CACHE_BYTES_MAX},
     model::{self, Bucket, Document, Head, Object, Upload, Version},
     wire::{self, Query, Stored},
 };
@@ -38,9 +39,6 @@ struct Session {
     seen: AtomicU64,
 }
 
-/// Reads the index where there is no gateway.
-struct Index(Arc<dyn Cell>);
-
 impl Client {
     pub(crate) fn new(backend: Arc<dyn Backend>, bucket: &str) -> Self {
         let id = getrandom::u64().expect("the operating system gives randomness");
@@ -52,7 +50,7 @@ impl Client {
     }
 
     pub(crate) fn of_index(cell: Arc<dyn Cell>) -> Self {
-        Self::new(Arc::new(Index(cell)), "")
+        Self::new(Arc::new(Index::new(cell.clone(), Reader::of_cell(cell, SCAN_CACHE_BYTES_MAX))), "")
     }
 
     pub(crate) fn for_bucket(&self, name: &str) -> Self {
@@ -166,14 +164,5 @@ impl Drop for Session {
             let (backend, session) = (self.backend.clone(), self.id);
             tasks.spawn(async move { backend.call(Call::Release { session }).await });
         }
-    }
-}
-
-impl Backend for Index {
-    fn call(&self, call: Call) -> BoxFuture<'_, Result<Reply>> {
-        Box::pin(async move {
-            let Call::Query { seen, query } = call else { return Err(error::unexpected()) };
-            self.0.query(seen, query).await
-        })
     }
 }

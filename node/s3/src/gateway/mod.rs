@@ -6,6 +6,9 @@ mod mutation;
 mod objects;
 mod uploads;
 mod transaction;
+mod flush;
+mod backlog;
+mod filling;
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +23,7 @@ use bocage_task::lock;
 use futures::future::{BoxFuture, join_all};
 use s3s::{S3ErrorCode, s3_error};
 use tokio::{
-    sync::{Notify, mpsc, oneshot},
+    sync::{Notify, broadcast, mpsc, oneshot},
     time::{Instant, sleep, timeout},
 };
 
@@ -28,12 +31,13 @@ use crate::{
     Backend, Call, Cell, Data, Members, Message, Node, Reply, Result, Row,
     client::Client,
     error::{self, ensure},
+    index::{GATEWAY_CACHE_BYTES_MAX, Index, Reader},
     lifecycle,
     model::{self, Bucket, Extent},
 };
 
 pub(crate) use self::mutation::{Change, Condition, Mutation, Setting};
-pub use self::transaction::INDEX_BYTES_MAX;
+pub use self::{filling::Filling, transaction::INDEX_BYTES_MAX};
 
 /// Mutations that wait for a commit. Further ones get `SlowDown`.
 const QUEUED_MAX: usize = 4_096;
@@ -65,7 +69,9 @@ pub struct Gateway {
     /// The one bucket of a cell that was made for it. Any other cell takes `CreateBucket`.
     pub(crate) dedicated: Option<String>,
     limits: Mutex<Limits>,
+    index: Index,
     queue: mpsc::Sender<commit::Job>,
+    evictions: mpsc::Sender<commit::Eviction>,
     sessions: Mutex<BTreeMap<u64, Session>>,
     /// Replicas to send [`Message::Check`], and whether each has missed a chunk.
     hints: Arc<Mutex<BTreeMap<Node, bool>>>,
@@ -74,6 +80,14 @@ pub struct Gateway {
     has_garbage: AtomicBool,
     rules_changed: Notify,
     upload_ended: Notify,
+    backlog: Mutex<backlog::Backlog>,
+    backlog_grew: Notify,
+    /// A row has changed since the last flush began, and the pages may have an older state of it.
+    has_stale_pages: AtomicBool,
+    flushing: tokio::sync::Mutex<()>,
+    /// The pages that a flush has stored but not published.
+    page_pins: Mutex<Vec<Extent>>,
+    warnings: filling::Warnings,
 }
 
 struct Session {
@@ -88,22 +102,38 @@ impl Gateway {
     pub fn new(cell: Arc<dyn Cell>, dedicated: Option<String>) -> (Arc<Self>, BoxFuture<'static, ()>) {
         let (queue, jobs) = mpsc::channel(QUEUED_MAX);
         let (limits, sessions, hints, settled, has_garbage, rules_changed, upload_ended) = Default::default();
+        let (evictions, evicted) = mpsc::channel(1);
+        let (backlog, backlog_grew, flushing, page_pins, warnings) = Default::default();
         let this = Arc::new(Self {
+            index: Index::new(cell.clone(), Reader::of_cell(cell.clone(), GATEWAY_CACHE_BYTES_MAX)),
             cell,
             dedicated,
             limits,
             queue,
+            evictions,
             sessions,
             hints,
             settled,
             has_garbage,
             rules_changed,
             upload_ended,
+            backlog,
+            backlog_grew,
+            has_stale_pages: false.into(),
+            flushing,
+            page_pins,
+            warnings,
         });
         (
             this.clone(),
             Box::pin(async move {
-                tokio::join!(commit::run(&this, jobs), this.send_hints(), this.apply_rules(), this.purge_parts());
+                tokio::join!(
+                    commit::run(&this, jobs, evicted),
+                    this.flush_when_due(),
+                    this.send_hints(),
+                    this.apply_rules(),
+                    this.purge_parts()
+                );
             }),
         )
     }
@@ -112,9 +142,15 @@ impl Gateway {
         *lock(&self.limits) = limits;
     }
 
+    /// Tells when this gateway's commits take the bucket close to a limit.
+    pub fn warnings(&self) -> broadcast::Receiver<Filling> {
+        self.warnings.sender.subscribe()
+    }
+
     /// Answers [`Message::Pins`]. Afterwards, a chunk stored earlier is pinned, in the index, or never committed.
     pub async fn pins(&self) -> Result<Reply> {
-        let pins = lock(&self.sessions).values().flat_map(|session| &session.pins).copied().collect();
+        let mut pins = lock(&self.page_pins).clone();
+        pins.extend(lock(&self.sessions).values().flat_map(|session| &session.pins));
         self.mutate(0, 0, String::new(), Mutation::Fence).await?;
         Ok(Reply::Pins(pins))
     }
@@ -140,23 +176,32 @@ impl Gateway {
     }
 
     async fn mutate(&self, session: u64, pins: usize, bucket: String, mutation: Mutation) -> Result<Reply> {
-        let (done, outcome) = oneshot::channel();
         let configures = matches!(mutation, Mutation::Create(_) | Mutation::Configure(_));
-        {
+        let delay = lock(&self.backlog).delay();
+        if !delay.is_zero() && mutation.key().is_some() {
+            sleep(delay).await;
+        }
+        let outcome = {
             // Queued under the lock, so that a fence that does not see this session comes after its commit.
             let sessions = lock(&self.sessions);
             let is_intact = sessions.get(&session).map_or(0, |it| it.pins.len()) == pins;
             ensure!(is_intact, ServiceUnavailable, "The upload stalled, or the bucket's gateway moved. Send it again.");
-            self.queue
-                .try_send(commit::Job { bucket, mutation, done })
-                .map_err(|_| s3_error!(SlowDown, "The bucket is busy."))?;
-        }
-        let object = outcome.await.map_err(|_| error::unavailable("The bucket's gateway stopped."))??;
+            self.submit(bucket, commit::Step::Mutate(Box::new(mutation)))?
+        };
+        let object = outcome.await?;
         lock(&self.sessions).entry(session).and_modify(|it| it.is_uncommitted = false);
         if configures {
             self.settle().await?;
         }
         Ok(Reply::Mutated(object.map(Box::new)))
+    }
+
+    /// Queues the step at once.
+    fn submit(&self, bucket: String, step: commit::Step) -> Result<impl Future<Output = commit::Outcome> + use<>> {
+        let (done, outcome) = oneshot::channel();
+        let job = commit::Job { bucket, step, done };
+        self.queue.try_send(job).map_err(|_| s3_error!(SlowDown, "The bucket is busy."))?;
+        Ok(async { outcome.await.map_err(|_| stopped())? })
     }
 
     async fn settle(&self) -> Result {
@@ -217,6 +262,10 @@ impl Gateway {
     }
 }
 
+fn stopped() -> crate::Error {
+    error::unavailable("The bucket's gateway stopped.")
+}
+
 impl Backend for Gateway {
     fn call(&self, call: Call) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
@@ -225,7 +274,7 @@ impl Backend for Gateway {
                     if seen == Some(0) && self.settled.load(SeqCst) == 0 {
                         self.settle().await?;
                     }
-                    self.cell.query(seen.map(|seen| seen.max(self.settled.load(SeqCst))), query).await
+                    self.index.query(seen.map(|seen| seen.max(self.settled.load(SeqCst))), query).await
                 }
                 Call::Mutate { session, pins, bucket, mutation } => self.mutate(session, pins, bucket, *mutation).await,
                 Call::Store { session, data } => self.store(session, data).await.map(Reply::Stored),

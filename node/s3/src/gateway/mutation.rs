@@ -237,7 +237,7 @@ impl Transaction<'_> {
             Setting::Document(kind, None) => drop(bucket.documents.remove(&kind)),
         }
         bucket.is_public |= bucket.documents.contains_key(&Document::PublicWrite);
-        if bucket.documents.keys().any(|kind| *kind >= Document::Upgraded) {
+        if bucket.documents.keys().any(|kind| *kind >= Document::Upgraded && *kind != Document::Paged) {
             let is_ready = self.gateway.cell.format() >= FORMAT;
             ensure!(
                 is_ready,
@@ -265,6 +265,9 @@ impl Transaction<'_> {
         }
         ensure!(self.gateway.dedicated.is_none(), AccessDenied, "Delete this bucket with `bocage bucket rm {name}`.");
         self.root.buckets = self.root.buckets.saturating_sub(1);
+        if self.pages().await?.is_some() {
+            self.set(Row::removed(name), &()).await?;
+        }
         self.remove(Row::usage(name)).await?;
         self.remove(Row::bucket(name)).await
     }

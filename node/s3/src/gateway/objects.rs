@@ -76,6 +76,9 @@ impl Transaction<'_> {
         }
         if is_newest {
             self.set(Row::head(name, key), &Head { object: object.clone(), ..head }).await?;
+        } else if object.attributes.retention.is_some_and(|it| it.is_compliance) {
+            // Apply guards a locked version through its head, so that must be in the cell too.
+            self.set(Row::head(name, key), &head).await?;
         }
         Ok(object)
     }

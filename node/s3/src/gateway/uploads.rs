@@ -52,9 +52,7 @@ impl Transaction<'_> {
 
     pub(super) async fn purge(&mut self, id: u64) -> Result {
         ensure!(self.get::<Upload>(&Row::upload(id)).await?.is_none(), InvalidRequest, "The upload is still open.");
-        let parts = self.list(Row::parts(id), ROWS_MAX / 2).await?;
-        self.fetch(parts.clone()).await?;
-        for part in parts {
+        for part in self.list(Row::parts(id), ROWS_MAX / 2).await? {
             self.remove(part).await?;
         }
         self.has_garbage = true;

@@ -1,18 +1,19 @@
 //! A replica's own snapshots of the index. No message from a peer takes, changes or deletes one.
 //!
 //! A snapshot is a list of pages in the chunk store. The keys decide where a page ends, so snapshots share the pages
-//! that have not changed. The file `history` lists the snapshots.
+//! that have not changed. It has the cell's rows, which include the root of the index's own pages. The file `history`
+//! lists the snapshots.
 
 use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, Write as _},
     path::Path,
-    sync::atomic::Ordering::Relaxed,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
-use bocage_blob::{Chunk, ChunkSet, Owner};
+use bocage_blob::{ChunkSet, Owner};
 use bocage_task::blocking;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
@@ -23,8 +24,10 @@ use serde::{Deserialize, Serialize};
 use super::{Replica, locks::Locks};
 use crate::{
     Data, Result, Row,
+    client::Client,
     error::{self, ensure},
-    model::{self, Extent, Head, Object},
+    index::Index,
+    model::{self, Bucket, Extent, Head, Object},
     wire,
 };
 
@@ -251,13 +254,17 @@ impl Replica {
     /// It holds the lock from before the capture, so a pass either sees the snapshot or has scanned an earlier index.
     async fn snapshot_at(&self, now_ms: u64) -> Result {
         let mut history = self.history.lock().await;
-        let (rows, owner) = (self.cell.capture().await?, Owner(self.cell.id()));
-        let (locks, new) = blocking(move || (Locks::of(&rows, now_ms), paginate(owner, rows, now_ms))).await;
+        let (rows, owner) = (Arc::new(self.cell.capture().await?), Owner(self.cell.id()));
+        let index = Client::new(Arc::new(Index::captured(rows.clone(), self.page_reader())), "");
+        let (locks, (root, pages)) = blocking(move || (Locks::of(&rows, now_ms), paginate(owner, &rows))).await;
         let current = history.kept.last().filter(|it| it.superseded_ms.is_none()).cloned();
-        history.checked_ms = now_ms;
-        if current.as_ref().map(|it| it.pages) == new.as_ref().map(|(kept, _)| kept.pages) {
+        if current.as_ref().is_some_and(|it| it.pages == root) {
+            history.checked_ms = now_ms;
             return Ok(());
         }
+        // This reads every version, so an index with unreadable pages supersedes no snapshot.
+        let new = count(&index, Kept { pages: root, time_ms: now_ms, ..Kept::default() }).await?;
+        history.checked_ms = now_ms;
         let (locked_ms, mut broken_ms) = (locks.last_end_ms(), 0);
         // A snapshot that cannot be read is not worth holding, and must not prevent the next.
         if let Some(old) = current.filter(|it| it.locked_ms > now_ms)
@@ -266,7 +273,7 @@ impl Replica {
             broken_ms = blocking(move || Locks::of(&rows, now_ms).broken_in(&locks).last_end_ms()).await;
         }
         history.change(&self.dir, |it| it.supersede(now_ms, broken_ms)).await?;
-        if let Some((kept, pages)) = new {
+        if let Some(kept) = new {
             self.on_disk(move |chunks: &ChunkSet| chunks.put(&pages)).await?;
             history.change(&self.dir, |it| it.kept.push(Kept { locked_ms, ..kept })).await?;
             // The pass fetches any of its chunks that the gateway has not sent here.
@@ -289,48 +296,44 @@ impl Replica {
     }
 }
 
-/// The version in a row, if it is a head or an older version.
-pub(super) fn object_in(row: &Row, value: &[u8]) -> Option<Object> {
-    match row.table.as_bytes().first()? {
-        b'o' => wire::decode(value).ok().map(|head: Head| head.object),
-        b'v' => wire::decode(value).ok(),
-        _ => None,
+/// Adds the current versions to `kept`. `None` if there is no version at all.
+async fn count(index: &Client, mut kept: Kept) -> Result<Option<Kept>> {
+    let (mut buckets, mut is_empty) = (index.scan(Row::bucket(""), None), true);
+    while let Some((name, _)) = buckets.next::<Bucket>().await? {
+        let mut heads = index.scan(Row::head(&name, ""), None);
+        while let Some((_, Head { object, .. })) = heads.next().await? {
+            kept.objects += u64::from(!object.is_marker);
+            (kept.bytes, is_empty) = (kept.bytes.saturating_add(object.content.extent.size), false);
+        }
+        let mut older = index.scan(Row::versions(&name, "").all(), None);
+        while older.next::<Object>().await?.is_some() {}
     }
+    Ok((!is_empty).then_some(kept))
 }
 
-/// A snapshot and its chunks, or `None` without any version. Totals and open uploads are left out.
-fn paginate(owner: Owner, rows: BTreeMap<Row, Bytes>, time_ms: u64) -> Option<(Kept, Vec<Bytes>)> {
-    let (mut kept, mut is_empty, settings) = (Kept { time_ms, ..Kept::default() }, true, Row::bucket("").table);
-    let (mut chunks, mut page, mut bytes) = (Vec::new(), Page::new(), 0);
-    for (row, value) in rows.into_iter().filter(|(_, value)| value.len() <= SNAPSHOT_PAGE_BYTES_MAX) {
-        match object_in(&row, &value) {
-            Some(object) if row.table.starts_with('o') => {
-                kept.objects += u64::from(!object.is_marker);
-                (kept.bytes, is_empty) = (kept.bytes.saturating_add(object.content.extent.size), false);
-            }
-            None if row.table != settings => continue,
-            _ => {}
+/// A snapshot's list of pages, and its chunks. Totals and open uploads are left out.
+fn paginate(owner: Owner, rows: &BTreeMap<Row, Bytes>) -> (Extent, Vec<Bytes>) {
+    let (mut chunks, mut page, mut bytes, tree) = (Vec::new(), Page::new(), 0, Row::pages());
+    for (row, value) in rows {
+        if value.len() > SNAPSHOT_PAGE_BYTES_MAX || !(row.is_paged() || row.is_bucket() || *row == tree) {
+            continue;
         }
         bytes += row.table.len() + row.key.len() + value.len();
         let is_boundary = bytes >= PAGE_BYTES_MIN && blake3::hash(row.key.as_bytes()).as_bytes()[0] < 4;
-        page.push((row, Data(value)));
+        page.push((row.clone(), Data(value.clone())));
         if is_boundary || bytes >= SNAPSHOT_PAGE_BYTES_MAX {
             chunks.push(wire::encode(&std::mem::take(&mut page)));
             bytes = 0;
         }
     }
     chunks.push(wire::encode(&page));
-    let extent = |data: &Bytes| {
-        let Chunk { hash, size } = Chunk::of(owner, data);
-        Extent { hash: hash.0, chunk_bytes: size, size: size.into(), depth: 0 }
-    };
-    let list = wire::encode(&chunks.iter().map(extent).collect::<Vec<_>>());
-    kept.pages = extent(&list);
+    let list = wire::encode(&chunks.iter().map(|data| Extent::of(owner, data)).collect::<Vec<_>>());
+    let root = Extent::of(owner, &list);
     chunks.push(list);
-    (!is_empty).then_some((kept, chunks))
+    (root, chunks)
 }
 
 pub(crate) fn is_history(bytes: &[u8]) -> bool {
     let page = wire::decode::<Page>(bytes).map(|page| page.into_iter().map(|(row, it)| (row, it.0)).collect());
-    History::parse(bytes).is_some() || page.is_ok_and(|rows| paginate(Owner([0; 32]), rows, 0).is_some())
+    History::parse(bytes).is_some() || page.map(|rows| paginate(Owner([0; 32]), &rows)).is_ok()
 }

@@ -1,6 +1,7 @@
 //! One node's copy of a bucket's chunks. It repairs, scrubs and collects by itself.
 
 mod pass;
+mod marking;
 mod history;
 mod locks;
 mod size;
@@ -8,7 +9,7 @@ mod scrub;
 
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    sync::{Arc, Mutex, Weak, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -25,7 +26,11 @@ use tokio::{
 
 pub use self::history::Snapshot;
 pub(crate) use self::history::is_history;
-use crate::{Cell, Data, Message, Reply, Result, error, model::Extent};
+use crate::{
+    Cell, Data, Message, Reply, Result, error,
+    index::{Reader, SCAN_CACHE_BYTES_MAX},
+    model::Extent,
+};
 
 /// Chunks that share one round of fsyncs.
 const GROUP_MAX: usize = 256;
@@ -40,6 +45,7 @@ static REPAIR: Pace = Pace::new(REPAIR_BYTES_PER_SECOND_MAX);
 type Put = (Bytes, oneshot::Sender<Result>);
 
 pub struct Replica {
+    this: Weak<Self>,
     cell: Arc<dyn Cell>,
     chunks: ChunkSet,
     puts: mpsc::Sender<Put>,
@@ -81,7 +87,8 @@ impl Replica {
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
         let (due, size, resized, has_lost_snapshots, exports) = Default::default();
-        let this = Arc::new(Self {
+        let this = Arc::new_cyclic(|this| Self {
+            this: this.clone(),
             cell,
             chunks,
             puts,
@@ -148,6 +155,22 @@ impl Replica {
             Ok(Some(data)) => Ok(data),
             _ => self.cell.load(extent).await,
         }
+    }
+
+    /// Like [`Self::load`], but an error of this node's disk stays one, whatever the peers would answer.
+    async fn find(&self, extent: Extent) -> Result<Option<Bytes>> {
+        match self.get(extent).await? {
+            None => self.cell.fetch(extent).await,
+            own => Ok(own),
+        }
+    }
+
+    pub(crate) fn page_reader(&self) -> Reader {
+        let this = self.this.clone();
+        Reader::new(SCAN_CACHE_BYTES_MAX, move |extent| {
+            let replica = this.upgrade().ok_or_else(|| error::unavailable("The replica has stopped."));
+            Box::pin(async move { replica?.find(extent).await })
+        })
     }
 
     /// Schedules a repair if the work comes across corruption.

@@ -5,7 +5,7 @@ use crate::{Message, Replica, archive::Export};
 
 const WEEK: Duration = Duration::from_hours(7 * 24);
 
-async fn archive(replica: std::sync::Arc<Replica>) -> Vec<u8> {
+pub(super) async fn archive(replica: std::sync::Arc<Replica>) -> Vec<u8> {
     let (id, mut archive) = (replica.snapshots().await.remove(0).id, Vec::new());
     Export::begin(replica).read_snapshot(&id).await.unwrap().read_to_end(&mut archive).await.unwrap();
     archive

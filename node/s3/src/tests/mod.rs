@@ -4,7 +4,9 @@ mod access;
 mod answers;
 mod archive;
 mod encryption;
+mod flushing;
 mod history;
+mod pages;
 mod website;
 mod user;
 mod world;
@@ -27,6 +29,20 @@ fn data(seed: usize, length: usize) -> Bytes {
     let mut bytes = vec![0; length];
     blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
     bytes.into()
+}
+
+struct Dice(blake3::OutputReader);
+
+impl Dice {
+    fn new(seed: usize) -> Self {
+        Self(blake3::Hasher::new().update(&seed.to_be_bytes()).finalize_xof())
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        let mut bytes = [0; 2];
+        self.0.fill(&mut bytes);
+        usize::from(u16::from_le_bytes(bytes)) % bound
+    }
 }
 
 fn code<T>(result: Result<T>) -> String {

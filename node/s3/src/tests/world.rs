@@ -8,10 +8,15 @@ use std::{
 use bocage_task::lock;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Cell, Gateway, Members, Message, Node, Replica, Reply, Result, Row, Value, cell::ROWS_MAX, client::Client, error,
-    gateway::Mutation, model::Bucket,
+    Cell, Gateway, Members, Message, Node, Replica, Reply, Result, Row, Value,
+    cell::ROWS_MAX,
+    client::Client,
+    error,
+    gateway::Mutation,
+    model::{Bucket, Extent},
 };
 
 type Write = (u64, Vec<(Row, Option<Bytes>)>);
@@ -27,7 +32,10 @@ pub(super) struct State {
     pub(super) delays: bool,
     pub(super) delayed: Option<Write>,
     pub(super) has_old_voter: bool,
-    pub(super) gateways: Vec<Arc<Gateway>>,
+    /// No node sends this chunk to another.
+    pub(super) withheld: Option<Extent>,
+    /// Each with its crash.
+    gateways: BTreeMap<usize, (Arc<Gateway>, CancellationToken)>,
     replicas: Vec<Arc<Replica>>,
     index: u64,
 }
@@ -40,18 +48,36 @@ impl World {
             lock(&world.0).replicas.push(replica);
             works.push(work);
         }
-        for _ in 0..2 {
-            let (gateway, work) = Gateway::new(world.clone(), None);
-            lock(&world.0).gateways.push(gateway);
-            works.push(work);
-        }
+        (0..2).for_each(|number| world.restart_gateway(number));
         tokio::spawn(futures::future::join_all(works));
         world.client(0).mutate(Mutation::Create(Bucket::default())).await.unwrap();
         (world, dir)
     }
 
     pub(super) fn gateway(&self, number: usize) -> Arc<Gateway> {
-        lock(&self.0).gateways[number % 2].clone()
+        lock(&self.0).gateways[&(number % 2)].0.clone()
+    }
+
+    /// The old one stops wherever it is, and its pins and cache are gone.
+    pub(super) fn restart_gateway(self: &Arc<Self>, number: usize) {
+        let ((gateway, work), crash) = (Gateway::new(self.clone(), None), CancellationToken::new());
+        tokio::spawn(crash.clone().run_until_cancelled_owned(work));
+        if let Some((_, crash)) = lock(&self.0).gateways.insert(number, (gateway, crash)) {
+            crash.cancel();
+        }
+    }
+
+    pub(super) async fn flush_until_crash(&self, number: usize) {
+        let (gateway, crash) = lock(&self.0).gateways[&number].clone();
+        crash.run_until_cancelled(gateway.flush()).await;
+    }
+
+    /// The write that timed out arrives after all.
+    pub(super) async fn land_delayed(&self) {
+        let delayed = lock(&self.0).delayed.take();
+        if let Some((expected, rows)) = delayed {
+            let _ = self.write(expected, rows).await;
+        }
     }
 
     pub(super) fn replica(&self, node: u8) -> Arc<Replica> {
@@ -144,6 +170,7 @@ impl Cell for World {
             match message {
                 Message::Pins => self.gateway(to.into()).pins().await,
                 _ if is_down => Err(error::unavailable("down")),
+                Message::Get(extent) if lock(&self.0).withheld == Some(extent) => Ok(Reply::Done),
                 message => self.replica(to).answer(message).await,
             }
         })

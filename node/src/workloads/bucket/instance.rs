@@ -4,14 +4,15 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use bocage_protocol::{
-    cell::{Description, billing::Account},
+    cell::{Description, billing::Account, history::Incident},
     codec::Blob,
-    id::{InstanceId, NodeId},
+    id::{CellId, InstanceId, NodeId},
     io::Start,
 };
-use bocage_s3::{Credential, Endpoint, Gateway, Limits, Rights, error};
+use bocage_s3::{Credential, Endpoint, Filling, Gateway, Limits, Rights, error};
 use bocage_task::lock;
 use http::{Request, Response};
+use tokio::sync::broadcast;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
@@ -23,6 +24,7 @@ use super::{
     routing, size_limit,
 };
 use crate::{
+    apps::Host,
     instances::driver::{Failed, Prepared, Running, Served, open_secrets},
     runtime::{Body, RequestContext},
 };
@@ -70,7 +72,8 @@ impl Instance {
         } else {
             let cell = Cell::new(buckets, app, Some((start.instance, start.generation)));
             let (gateway, work) = Gateway::new(cell, dedicated(app).map(Into::into));
-            (gateway, Arc::new(AbortOnDropHandle::new(tokio::spawn(work))))
+            let warnings = record_warnings(buckets.host.clone(), app.cell, gateway.warnings());
+            (gateway, Arc::new(AbortOnDropHandle::new(tokio::spawn(async { _ = tokio::join!(work, warnings) }))))
         };
         let endpoint = Arc::new(Endpoint {
             owner: app.tenant.to_string(),
@@ -136,6 +139,12 @@ impl Instance {
     pub(super) fn grant(&self, node: NodeId, id: &str) -> bocage_s3::Result<Grant> {
         let (key, sealed) = self.delegation(node, id)?;
         Ok(Grant { sealed: sealed.clone(), read_only: key.read_only, linked: self.keys.linked.clone() })
+    }
+}
+
+async fn record_warnings(host: Arc<Host>, cell: CellId, mut warnings: broadcast::Receiver<Filling>) {
+    while let Ok(Filling { is_index, percent, .. }) = warnings.recv().await {
+        host.apps.record(cell, Incident::BucketFilling { is_index, percent }.report()).await;
     }
 }
 

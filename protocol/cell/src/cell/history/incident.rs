@@ -135,6 +135,14 @@ pub enum Incident {
     /// The reporting node's replica of the volumes differs from another, and nothing proves which is wrong.
     #[n(43)]
     VolumesDiverged,
+    /// Towards its size limit, or towards the limit of the index rows that must stay in the cell.
+    #[n(50)]
+    BucketFilling {
+        #[n(0)]
+        is_index: bool,
+        #[n(1)]
+        percent: u8,
+    },
     #[n(11)]
     VolumeEmptied {
         #[n(0)]
@@ -238,6 +246,7 @@ impl Incident {
             Self::OutOfMemory { .. } => "out_of_memory",
             Self::Health { .. } => "health",
             Self::VolumeFilling { .. } => "volume_filling",
+            Self::BucketFilling { .. } => "bucket_filling",
             Self::VolumesRecovered { .. } => "volumes_recovered",
             Self::VolumeEmptied { .. } => "emptied",
             Self::SnapshotDeleted { .. } => "snapshot_deleted",

@@ -2,6 +2,9 @@
 //!
 //! The types repeat every field of `bocage_s3::model`, because a row that the next gateway cannot decode would hide a
 //! locked version as well. A new format of the index therefore needs a new state machine version.
+//!
+//! Format 2 moves rows to pages, which apply cannot read. A row in the cell takes precedence over the pages, and a
+//! locked one cannot leave the cell, so nothing in a page can replace it.
 
 use std::collections::BTreeMap;
 
@@ -26,10 +29,14 @@ const SHA_256: u8 = 4;
 /// The highest number of a bucket's document in format 1.
 const LOCK_DOCUMENT: u8 = 4;
 /// The same in format 2.
-const WEBSITE_DOCUMENT: u8 = 9;
+const PAGED_DOCUMENT: u8 = 10;
 
 #[derive(Decode, PartialEq)]
 struct Root(#[n(0)] u32, #[n(1)] u64, #[n(2)] u64, #[n(3)] u64, #[n(4)] u64);
+
+/// The root page, and the rows and bytes below it.
+#[derive(Decode, PartialEq)]
+struct Pages(#[n(0)] (ByteArray<32>, u32, u64, u8), #[n(1)] u64, #[n(2)] u64);
 
 #[derive(Decode, PartialEq)]
 struct Bucket {
@@ -179,10 +186,13 @@ fn is_well_formed(store: &str, key: &str, row: &[u8], format: u32) -> bool {
         is_known(&object.content)
             && (format == 1 || object.attributes.added().into_iter().flatten().all(|it| it.0.is_some()))
     };
-    let last_document = if format == 1 { LOCK_DOCUMENT } else { WEBSITE_DOCUMENT };
+    let last_document = if format == 1 { LOCK_DOCUMENT } else { PAGED_DOCUMENT };
     match store {
         _ if row.len() > ROW_BYTES_MAX => false,
         BUCKET_STORE if key == "root" => decode(row).is_some_and(|root: Root| root.0 <= format),
+        BUCKET_STORE if key == "pages" => format == 1 || decode::<Pages>(row).is_some(),
+        // A tombstone hides a row in the pages. It does not decode, so the checks for locks take it as a deletion.
+        _ if row.is_empty() && store.starts_with(['o', 'v']) => format > 1,
         "b" => decode(row).is_some_and(|it: Bucket| it.documents.keys().all(|kind| *kind <= last_document)),
         "p" => decode(row).as_ref().is_some_and(is_known),
         _ if store.starts_with('o') => decode(row).is_some_and(|it: Head| is_readable(it.object)),

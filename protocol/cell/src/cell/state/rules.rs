@@ -24,7 +24,7 @@ use bocage_scheduling::placement::Policy;
 /// 28: checkpoints, proofs of faults, token roles, and object lock and billed sizes that do not trust the gateway.
 /// 29: format 2 of a bucket's index.
 pub const RULES_MAX: u32 = 29;
-/// From these rules on a bucket can have encrypted objects, a policy that denies, and a website.
+/// From these rules on a bucket can have encrypted objects, a policy that denies, a website, and an index on disk.
 pub const RULES_OF_INDEX_2: u32 = 29;
 /// From these rules on the cell protects itself against one lying operator.
 pub const RULES_OF_INTEGRITY: u32 = 28;

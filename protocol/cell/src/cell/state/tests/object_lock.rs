@@ -61,6 +61,11 @@ fn delete(write: Write) -> Write {
     Write::Delete { store, key }
 }
 
+fn tombstone(write: Write) -> Write {
+    let Write::Set { store, key, .. } = write else { unreachable!() };
+    set(&store, &key, "")
+}
+
 fn writes(story: &mut Story, writes: &[Write]) -> bool {
     let op = story.op();
     matches!(story.apply(story.host(0).data(&story.state, op, writes.to_vec())), Outcome::Written { .. })
@@ -79,6 +84,9 @@ fn no_write_removes_hides_or_shortens_a_locked_version() {
         ("deleting after the lock", &[head(retained(1, true))], &[delete(head(LOCKED)), delete(settings(true))], true),
         ("bypassing governance", &[head(retained(LATER, false))], &[delete(head(LOCKED))], true),
         ("deleting it", newest, &[delete(head(LOCKED))], false),
+        ("a tombstone in its place", newest, &[tombstone(head(LOCKED))], false),
+        ("a tombstone for an old version", buried, &[tombstone(older(LOCKED))], false),
+        ("a tombstone above it", buried, &[tombstone(head(NEWER))], false),
         ("overwriting it", newest, &[head(NEWER)], false),
         ("other content", newest, &[head(altered)], false),
         ("archiving other content", newest, &[head(NEWER), older(altered)], false),
@@ -112,8 +120,11 @@ fn format_2_needs_its_rules_and_locks_a_versions_encryption_key() {
     let document = |kind| row("b", "other", &(0, false, false, BTreeMap::from([(kind, ByteArray::from([0]))])));
     for (write, expected) in [
         (row("bucket", "root", &(2, 0, 0, 0, 0)), [false, true]),
-        (document(9), [false, true]),
-        (document(10), [false, false]),
+        (document(10), [false, true]),
+        (document(11), [false, false]),
+        (set(heads, "deleted", ""), [false, true]),
+        (row("bucket", "pages", &((ByteArray::from([0; 32]), 1, 1, 0), 1, 1)), [true, true]),
+        (row("bucket", "pages", &"unreadable"), [true, false]),
         (locked(Some("key")), [true, true]),
         (locked(Some("another")), [true, false]),
         (locked(None), [true, false]),
