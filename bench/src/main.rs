@@ -32,6 +32,7 @@ mod peers;
 mod wan;
 mod instructions;
 mod growth;
+mod objects;
 mod overload;
 mod table;
 
@@ -127,6 +128,12 @@ enum What {
     Instructions(instructions::Options),
     /// Check that cost grows no faster than the containers, parked apps or files
     Growth(growth::Args),
+    /// Compare a bucket's memory, latency and failover at 10,000 objects and at millions
+    Objects {
+        /// Objects in the large bucket
+        #[arg(long, default_value_t = 2_000_000, value_name = "N", value_parser = clap::value_parser!(u32).range(20_000..))]
+        count: u32,
+    },
     /// Offer an app many times the writes that it can serve, and check that its cell keeps its quorum
     Overload {
         /// Length of the overload
@@ -194,6 +201,9 @@ async fn main() -> anyhow::Result<ExitCode> {
     let mut figures: Vec<Figure> = Vec::new();
     if let What::Instructions(options) = &args.what {
         figures.extend(instructions::measure(&bocage, options, runs).await?);
+    }
+    if let What::Objects { count } = args.what {
+        figures.extend(objects::measure(&bocage, count).await?);
     }
     if let What::Overload { seconds } = args.what {
         figures.extend(overload::measure(&bocage, seconds).await?);

@@ -47,7 +47,10 @@ impl Transfers {
     }
 
     async fn client(&self, number: usize, end: Instant) -> anyhow::Result<Responses> {
-        let (mut client, target) = (Client::new(&self.address, &self.address), self.presign(number));
+        let (mut client, target) = (
+            Client::new(&self.address, &self.address),
+            self.key.presign(&self.method, &self.address, &number.to_string(), ""),
+        );
         let mut noise = blake3::Hasher::new().update(&getrandom::u64()?.to_be_bytes()).finalize_xof();
         let mut responses = Responses::default();
         while Instant::now() < end {
@@ -60,19 +63,21 @@ impl Transfers {
         }
         Ok(responses)
     }
+}
 
-    /// The request target, with a version 4 signature.
-    fn presign(&self, object: usize) -> String {
+impl Key {
+    /// The request target, with a version 4 signature. `query` is empty, or sorted parameters that each follow an `&`.
+    pub(crate) fn presign(&self, method: &Method, address: &str, object: &str, query: &str) -> String {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
         let (path, scope) = (format!("/{BUCKET}/{object}"), format!("{time:.8}/{REGION}/s3/aws4_request"));
-        let credential = format!("{}/{scope}", self.key.access_key_id).replace('/', "%2F");
+        let credential = format!("{}/{scope}", self.access_key_id).replace('/', "%2F");
         let query = format!(
             "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential={credential}&X-Amz-Date={time}\
-             &X-Amz-Expires=86400&X-Amz-SignedHeaders=host"
+             &X-Amz-Expires=86400&X-Amz-SignedHeaders=host{query}"
         );
-        let request = format!("{}\n{path}\n{query}\nhost:{}\n\nhost\nUNSIGNED-PAYLOAD", self.method, self.address);
+        let request = format!("{method}\n{path}\n{query}\nhost:{address}\n\nhost\nUNSIGNED-PAYLOAD");
         let signed = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", HEXLOWER.encode(&Sha256::digest(request)));
-        let secret = format!("AWS4{}", self.key.secret_access_key).into_bytes();
+        let secret = format!("AWS4{}", self.secret_access_key).into_bytes();
         let signature = scope.split('/').chain([&*signed]).fold(secret, |key, text| {
             let mac = Hmac::<Sha256>::new_from_slice(&key).expect("HMAC takes any key");
             mac.chain_update(text).finalize().into_bytes().to_vec()
