@@ -85,7 +85,10 @@ impl Shown {
         let facts = [
             format!("Bucket       {bucket}{}", if *public { " (public)" } else { "" }),
             format!("Endpoint     {}", self.endpoint),
-            format!("Objects      {objects}"),
+            format!(
+                "Objects      {objects}{}",
+                if versioning == "off" { "" } else { ", with old versions and delete markers" }
+            ),
             format!("Size         {}{limit}", say::in_bytes(*bytes)),
             format!("Index        {memory} of {memory_limit} in memory, {disk} on disk"),
             format!("Versioning   {versioning}{}\n", if *object_lock { ", with object lock" } else { "" }),

@@ -51,7 +51,7 @@ impl Gateway {
     /// A page holds the rows of old objects, and a recovery may be left with any one voter. So it goes to all of them
     /// while the cell has room to wait.
     pub(super) async fn store_page(&self, data: Data) -> Result {
-        if !lock(&self.backlog).needs_every_voter() {
+        if lock(&self.backlog).accepts_quorum {
             return self.store_on_quorum(&data).await;
         }
         let Members { voters, learners } = self.cell.members();

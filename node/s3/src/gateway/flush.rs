@@ -68,7 +68,7 @@ impl Gateway {
     /// Moves every row that may leave the cell.
     pub(crate) async fn flush(&self) -> Result {
         let _alone = self.flushing.lock().await;
-        lock(&self.backlog).is_flushing = true;
+        lock(&self.backlog).begin_flush();
         let had_stale_pages = self.has_stale_pages.swap(false, SeqCst);
         let result = self.flush_buckets().await;
         self.has_stale_pages.fetch_or(had_stale_pages && result.is_err(), SeqCst);

@@ -139,10 +139,12 @@ impl Gateway {
     }
 
     pub fn set_limits(&self, limits: Limits) {
-        *lock(&self.limits) = limits;
+        if std::mem::replace(&mut *lock(&self.limits), limits).bytes != limits.bytes {
+            self.warnings.check_size(limits.bytes);
+        }
     }
 
-    /// Tells when this gateway's commits take the bucket close to a limit.
+    /// Tells when the bucket comes close to a limit.
     pub fn warnings(&self) -> broadcast::Receiver<Filling> {
         self.warnings.sender.subscribe()
     }

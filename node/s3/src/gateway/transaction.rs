@@ -231,7 +231,8 @@ impl<'a> Transaction<'a> {
         }
         if let Some(limit) = bytes.filter(|limit| self.root.bytes > self.kept.bytes.max(*limit)) {
             return Err(error::quota(format_args!(
-                "The bucket is limited to {limit} bytes. Delete objects, or run `bocage bucket update --size`."
+                "The bucket is limited to {limit} bytes. Delete objects and their old versions, or run \
+                 `bocage bucket update --size`."
             )));
         }
         if is_over_budget && self.root.bytes > self.kept.bytes {
@@ -258,7 +259,7 @@ impl<'a> Transaction<'a> {
 
     fn announce(&mut self) {
         let (gateway, limits) = (self.gateway, *lock(&self.gateway.limits));
-        gateway.warnings.compare(&std::mem::replace(&mut self.committed, self.root), &self.root, &limits);
+        gateway.warnings.commit(&std::mem::replace(&mut self.committed, self.root), &self.root, &limits);
         let mut backlog = lock(&gateway.backlog);
         backlog.observe(self.root.index_bytes);
         if backlog.is_due(limits.index_bytes) {

@@ -48,7 +48,7 @@ enum Buffer {
 }
 
 /// Part of a scan.
-pub(crate) struct Rows {
+pub(crate) struct Scanned {
     pub(crate) index: u64,
     pub(crate) rows: Vec<(String, Data)>,
     /// Where to go on. There may be more even if `rows` is empty.
@@ -80,7 +80,7 @@ impl Index {
                 Ok(Reply::Values(index, values.into_iter().map(|it| it.map(Data)).collect()))
             }
             Query::Scan { prefix, after, limit } => {
-                let Rows { index, rows, next } = self.scan(seen, &prefix, after, limit).await?;
+                let Scanned { index, rows, next } = self.scan(seen, &prefix, after, limit).await?;
                 Ok(Reply::Page { index, rows, next })
             }
         }
@@ -120,7 +120,7 @@ impl Index {
         prefix: &Row,
         after: Option<String>,
         limit: u32,
-    ) -> Result<Rows> {
+    ) -> Result<Scanned> {
         let limit = limit.clamp(1, LIST_KEYS_MAX);
         // The cell comes first: a row that leaves it afterwards is in the pages by then.
         let (mut index, keys) = self.buffer.list(seen, prefix, after.clone(), limit).await?;
@@ -148,13 +148,13 @@ impl Index {
             bytes += value.len();
             rows.push((key.clone(), Data(value)));
             if bytes > PAGE_BYTES_MAX {
-                return Ok(Rows { index, rows, next: Some(key) });
+                return Ok(Scanned { index, rows, next: Some(key) });
             }
         }
-        Ok(Rows { index, rows, next })
+        Ok(Scanned { index, rows, next })
     }
 
-    async fn scan_pages(&self, mut seen: u64, prefix: &Row, after: Option<&str>, limit: u32) -> Result<Rows> {
+    async fn scan_pages(&self, mut seen: u64, prefix: &Row, after: Option<&str>, limit: u32) -> Result<Scanned> {
         let (first, after) = (key_of(&prefix.table, &prefix.key), after.map(|key| key_of(&prefix.table, key)));
         let within = |key: Bytes| Some(row_of(&key).filter(|_| key.starts_with(&first))?.key);
         for _ in 0..=RESTARTS_MAX {
@@ -172,7 +172,7 @@ impl Index {
                 },
             };
             let rows = rows.into_iter().map(|(key, value)| Ok((within(key).ok_or_else(lost)?, Data(value))));
-            return Ok(Rows { index, rows: rows.collect::<Result<_>>()?, next: end.and_then(within) });
+            return Ok(Scanned { index, rows: rows.collect::<Result<_>>()?, next: end.and_then(within) });
         }
         Err(too_slow())
     }

@@ -51,7 +51,7 @@ impl Pass<'_> {
             } else if !link.is_leaf() {
                 let page = reader.open(&link).await?;
                 is_whole &= page.is_some();
-                for page in page.filter(|page| page.height > 0).iter() {
+                if let Some(page) = page.filter(|page| page.height > 0) {
                     pending.extend(page.entries.iter().rev().map(|entry| page.link(entry)));
                 }
             }

@@ -125,7 +125,7 @@ async fn deleting_everything_frees_the_pages_too() {
     }
     world.client(0).mutate(Mutation::Remove).await.unwrap();
     world.flush().await;
-    assert_eq!(Vec::from_iter(lock(&world.0).rows.keys().map(|row| row.key.clone())), ["bytes", "pages", "root"]);
+    assert!(lock(&world.0).rows.keys().map(|row| &row.key).eq(["bytes", "pages", "root"]));
     until_empty(&world).await;
 }
 

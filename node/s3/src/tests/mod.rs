@@ -225,6 +225,19 @@ async fn a_bucket_at_a_limit_refuses_only_growth() {
 }
 
 #[tokio::test]
+async fn a_lower_limit_or_growth_near_it_warns_once() {
+    let (world, _dir) = World::start().await;
+    let mut warnings = world.gateway(0).warnings();
+    world.client(0).put("a", data(0, 90)).await.unwrap();
+    world.gateway(0).set_limits(Limits { bytes: Some(100), ..Limits::default() });
+    assert_eq!(warnings.try_recv().map(|it| (it.is_index, it.percent)), Ok((false, 80)));
+    for (key, size, expected) in [("b", 1, None), ("c", 5, Some(95)), ("d", 1, None)] {
+        world.client(0).put(key, data(0, size)).await.unwrap();
+        assert_eq!(warnings.try_recv().ok().map(|it| it.percent), expected);
+    }
+}
+
+#[tokio::test]
 async fn expiry_deletes_old_versions_and_abandoned_uploads_but_nothing_on_hold() {
     let (world, _dir) = World::start().await;
     let rules = "<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Expiration><Days>5</Days></Expiration>\
