@@ -80,6 +80,15 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
                 to disk. See `bocage bucket status`";
             (WARNING, format!("The bucket's index has used {percent}% of its room in memory. {advice}."))
         }
+        Incident::RetentionSet { period, purged } => {
+            let kept = match period.as_secs() {
+                0 => "no snapshots".into(),
+                seconds if seconds.is_multiple_of(86_400) => format!("snapshots for {}d", seconds / 86_400),
+                seconds if seconds.is_multiple_of(3_600) => format!("snapshots for {}h", seconds / 3_600),
+                seconds => format!("snapshots for {seconds}s"),
+            };
+            (WARNING, format!("{}The bucket keeps {kept}.", if *purged { "Deleted all snapshots. " } else { "" }))
+        }
         Incident::VolumesRecovered { complete_until } => {
             let which = complete_until.map_or("Recent writes".into(), |it| format!("Writes after {}", rfc3339(it)));
             (WARNING, format!("Recovered the volumes from one copy. {which} may be lost."))

@@ -47,6 +47,9 @@ fn a_deleted_object_is_restored_and_billed_until_the_tenant_purges_it() {
     mesh.tries("bocage bucket retention photos 91d").failed(1, &["90 days"]);
     mesh.tries("bocage bucket retention photos 1d").failed(2, &["--yes"]);
     mesh.sh("bocage bucket retention photos --purge --yes");
+    within(PATIENCE, "the purge is an event", || {
+        mesh.sh("bocage events photos").contains("Deleted all snapshots. The bucket keeps snapshots for 30d.")
+    });
     mesh.await_replicas(|_, replica| replica["stored_bytes"] == 0);
 }
 

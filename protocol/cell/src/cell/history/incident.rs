@@ -3,6 +3,8 @@
 //! An incident is stored as a crash note by the zero node, which no key can sign for. Apply does not decode one that a
 //! node reports, so a new kind needs no new rules.
 
+use std::time::Duration;
+
 use bocage_base::{
     codec,
     id::{NodeId, OperatorId},
@@ -143,6 +145,14 @@ pub enum Incident {
         #[n(1)]
         percent: u8,
     },
+    /// Of a bucket's snapshots.
+    #[n(51)]
+    RetentionSet {
+        #[cbor(n(0), with = "codec::duration_ms")]
+        period: Duration,
+        #[n(1)]
+        purged: bool,
+    },
     #[n(11)]
     VolumeEmptied {
         #[n(0)]
@@ -246,6 +256,7 @@ impl Incident {
             Self::OutOfMemory { .. } => "out_of_memory",
             Self::Health { .. } => "health",
             Self::VolumeFilling { .. } => "volume_filling",
+            Self::RetentionSet { .. } => "retention_set",
             Self::BucketFilling { .. } => "bucket_filling",
             Self::VolumesRecovered { .. } => "volumes_recovered",
             Self::VolumeEmptied { .. } => "emptied",

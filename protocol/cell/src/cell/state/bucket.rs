@@ -3,12 +3,13 @@
 use bocage_base::refusal::Code;
 use bocage_membership::identity::PublicKey;
 
-use super::{Effects, RULES_OF_BUCKETS, RULES_OF_INTEGRITY, Refusal, State, keys, no};
+use super::{Effects, RULES_OF_BUCKETS, RULES_OF_INDEX_2, RULES_OF_INTEGRITY, Refusal, State, keys, no};
 use crate::cell::{
     Outcome, TenantAction,
     billing::vouched,
     bucket::{BUCKET_RETENTION_MAX, BucketRetention},
     data::DataBug,
+    history::Incident,
 };
 
 /// The store with a bucket's totals.
@@ -51,6 +52,9 @@ impl State {
             // A time in the future would delete snapshots that are yet to be taken.
             self.bucket_retention =
                 Some(Box::new(BucketRetention { purged: new.purged.max(old.purged).min(self.time), ..new }));
+            if self.rules >= RULES_OF_INDEX_2 {
+                self.record_incident(&Incident::RetentionSet { period: new.period, purged: new.purged > old.purged });
+            }
             Ok(Effects::head(Outcome::Done))
         })
     }

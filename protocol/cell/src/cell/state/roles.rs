@@ -4,7 +4,7 @@ use bocage_base::{refusal::Code, resources::Resources};
 use bocage_membership::identity::Signed;
 use bocage_scheduling::placement::Policy;
 
-use super::{Effects, RESPONSES_STORE, Refusal, State, no};
+use super::{Effects, RESPONSES_STORE, RULES_OF_INDEX_2, Refusal, State, no};
 use crate::{
     cell::{
         AuthorityAction, Release, Secrets, TenantAction, TenantCommand, Token, TokenRole, Workload, rollout::Intent,
@@ -45,7 +45,7 @@ impl State {
 
     /// Rejects a change that is beyond the signer's role.
     pub(super) fn check_role(&self, signed: &Signed<TenantCommand>, action: &TenantAction) -> Result<(), Refusal> {
-        let Some(role) = self.role_of(signed) else { return Ok(()) };
+        let Some(role) = self.role_of(signed) else { return self.check_window(signed, action) };
         let intent = Intent::of(signed).unwrap_or_default();
         let setting = match action {
             // Its release holds nothing but its size and retention.
@@ -68,6 +68,28 @@ impl State {
                 format!("the {role} role cannot change {setting}: keep the current value, or use the tenant's key");
             Err(no(Code::Unauthorised, detail))
         })
+    }
+
+    /// A deploy token keeps the rights that it had in 0.2.0, which had no point-in-time history to shorten.
+    fn check_window(&self, signed: &Signed<TenantCommand>, action: &TenantAction) -> Result<(), Refusal> {
+        let release = match action {
+            TenantAction::Release(release) => Some(&**release),
+            TenantAction::Rollback { to } => self.releases.numbered(*to).map(|it| &it.release),
+            _ => None,
+        };
+        if self.rules >= RULES_OF_INDEX_2
+            && signed.key() != self.tenant_key
+            && release.is_some_and(|it| self.changes_window(it))
+        {
+            let detail = "a token cannot change restore.window: keep the current value, or use the tenant's key";
+            return Err(no(Code::Unauthorised, detail));
+        }
+        Ok(())
+    }
+
+    fn changes_window(&self, release: &Release) -> bool {
+        let window = |it: &Release| it.env.iter().find(|(name, _)| name == RESTORE_WINDOW_VARIABLE).cloned();
+        window(release) != window(&self.releases.current().release)
     }
 
     /// `change` makes a release current. Its revert must stay within the signer's role too.
@@ -111,9 +133,8 @@ impl State {
     fn setting_beyond(&self, role: TokenRole, release: &Release) -> Option<&'static str> {
         let (old, current) = (&self.policy, &self.releases.current().release);
         let new = release.policy.clone().keeping_volumes_of(old);
-        let window = |it: &Release| it.env.iter().find(|(name, _)| name == RESTORE_WINDOW_VARIABLE).cloned();
         let shortens = |name: &String, kept| old.volumes.iter().any(|it| it.name == *name && it.snapshots > kept);
-        if window(release) != window(current) {
+        if self.changes_window(release) {
             return Some("restore.window");
         } else if new.volumes.iter().any(|it| shortens(&it.name, it.snapshots)) {
             return Some("the number of snapshots");

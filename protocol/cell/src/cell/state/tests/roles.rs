@@ -81,6 +81,19 @@ fn each_command_needs_its_role() {
 }
 
 #[test]
+fn a_deploy_token_cannot_change_the_restore_window_by_release_or_rollback() {
+    let mut story = Story::claimed();
+    let token = story.token(1);
+    let windowed = story.amended(|it| it.env.push((RESTORE_WINDOW_VARIABLE.into(), "3600".into())));
+    definite(&refusal(story.signed_by(&token, windowed.clone())), Code::Unauthorised);
+    assert_eq!(story.tenant(windowed.clone()), Outcome::Released(2));
+    for action in [story.amended(|_| {}), TenantAction::Rollback { to: 1 }] {
+        definite(&refusal(story.signed_by(&token, action)), Code::Unauthorised);
+    }
+    assert_eq!(story.signed_by(&token, windowed), Outcome::Released(3));
+}
+
+#[test]
 fn a_deployer_changes_no_placement_or_price_by_release_or_rollback() {
     let changes: [fn(&mut Release); 7] = [
         |it| it.policy.home.push(fixture::law("BR")),
