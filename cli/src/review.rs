@@ -1,6 +1,7 @@
 //! The warnings that `plan` and `deploy` share, and the confirmation of a deploy that drops something.
 
 use std::{
+    collections::BTreeSet,
     fs,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
@@ -10,6 +11,7 @@ use bocage_node::control::api::AppStatus;
 use bocage_protocol::{
     cell::state::{RULES_OF_EVENTS, RULES_OF_HTTP, RULES_OF_USAGE},
     id::CellId,
+    network::Network,
     placement::Policy,
 };
 
@@ -65,6 +67,7 @@ impl Review {
         }
         project.pin_edge(control).await?;
         warn_of_secrets(tenant, project, existing.as_ref());
+        warn_of_callers(control, tenant, project).await;
         let Some(old) = &existing else {
             warn_of_away(project)?;
             return Ok(Self { existing, group, losses: Vec::new(), is_from_elsewhere: false });
@@ -165,6 +168,17 @@ fn warn_of_away(project: &Project) -> Result<(), Failure> {
         say::warning(warning);
     }
     Ok(())
+}
+
+/// A token cannot see the tenant's other apps.
+async fn warn_of_callers(control: &Control, tenant: &Tenant, project: &Project) {
+    let callers = Network::of(&project.manifest().env).allow_from;
+    let names: BTreeSet<_> = callers.into_iter().map(|it| it.app).filter(|_| tenant.delegation.is_none()).collect();
+    for name in names.iter().filter(|name| **name != project.manifest().app) {
+        if control.apps(tenant.id(), Some(name)).await.is_ok_and(|apps| apps.iter().all(|it| it.app != *name)) {
+            say::warning(format!("allow_from names {name}, but you have no such app yet"));
+        }
+    }
 }
 
 fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existing>) {

@@ -101,7 +101,14 @@ impl Connections {
         };
         let (ports, node) = (admitted(&Network::of(&app.env)), incoming.peer);
         if ports.is_empty() {
-            let reason = format!("{} does not allow it: add {} to its allow_from, and deploy it", app.app, call.app);
+            let callers = Network::of(&app.env).allow_from;
+            let listed: Vec<_> = callers.iter().filter(|it| it.app == call.app).map(ToString::to_string).collect();
+            let fix = if listed.is_empty() {
+                format!("add {} to its allow_from, and deploy it", call.app)
+            } else {
+                format!("check the service and port, because its allow_from has only {}", listed.join(", "))
+            };
+            let reason = format!("{} does not allow it: {fix}", app.app);
             return incoming.decline(&Declined::Denied(reason));
         }
         let caller = InstanceId { cell: call.cell, number: call.number };

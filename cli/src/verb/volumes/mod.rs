@@ -170,7 +170,10 @@ impl Volumes {
             at.say.done(&json!({ "previous": before }), replaced(app, &before));
         };
         match &self {
-            Self::List { .. } => replica.list().await,
+            Self::List { .. } => {
+                replica.list().await;
+                replica.warn_of_unmounted(app);
+            }
             Self::Extend { volume, size: quantity::Bytes(size), .. } => {
                 replica.extend(&tenant, volume, *size).await?;
                 at.say.done(
@@ -272,7 +275,13 @@ pub(super) async fn warn_of_unmounted(control: &Control, cell: CellId, app: &str
     if control.app_status(cell).await.is_ok_and(|status| !status.volumes.is_empty())
         && let Ok(replica) = Replica::find(control, cell, Wanted::Current).await
     {
-        for volume in replica.state.seen.volumes.iter().filter(|volume| !volume.mounted) {
+        replica.warn_of_unmounted(app);
+    }
+}
+
+impl Replica<'_> {
+    fn warn_of_unmounted(&self, app: &str) {
+        for volume in self.state.seen.volumes.iter().filter(|volume| !volume.mounted) {
             say::warning(format!(
                 "this release of {app} does not mount volume {}, so it neither sees nor updates that data",
                 volume.name

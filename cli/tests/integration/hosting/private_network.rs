@@ -70,8 +70,11 @@ fn only_a_listed_app_of_the_same_tenant_with_a_lease_connects() {
     mesh.await_output("cat out", "reset");
     mesh.sh("bocage exec db -- ls /tmp/same");
     assert!(apps.run("web", "spread db.internal").contains("ConnectionResetError"));
-    mesh.await_output("bocage logs web", "db.internal:7000 failed: db does not allow it: add web to its allow_from");
+    mesh.await_output("bocage logs web", "db.internal:7000 failed: db does not allow it: check the service and port");
 
+    apps.write("db", "", "allow_from: [wbe, web]");
+    let warnings = mesh.sh("bocage plan db 2>&1");
+    assert!(warnings.contains("allow_from names wbe, but") && !warnings.contains("names web"), "{warnings}");
     mesh.sh("bocage configure db --allow-from other,web; bocage scale web --min 0 --max 0");
     mesh.await_output("bocage logs web", "db.internal:7000 failed: the calling instance has no lease");
 }
