@@ -84,6 +84,9 @@ impl Replica {
         let (owner, progress) = (Owner(cell.id()), dir.join("scrub"));
         let (history, path) = (history::History::read(&dir).await?.into(), dir.clone());
         let chunks = on_disk(move || ChunkSet::open(&path, owner)).await?;
+        // The first use creates the directory, which the list of snapshots needs too. A pass reports a failure.
+        let unused = chunks.clone();
+        let _ = on_disk(move || unused.missing(&[])).await;
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
         let (due, size, resized, has_lost_snapshots, exports) = Default::default();

@@ -75,6 +75,14 @@ async fn snapshots_outlast_a_restart_and_a_departure_but_not_a_purge() {
 }
 
 #[tokio::test]
+async fn a_new_replica_stores_its_retention_before_its_first_chunk() {
+    let (world, dir) = World::start().await;
+    let (replica, _) = Replica::open(dir.path().join("new"), world).await.unwrap();
+    replica.set_retention(WEEK, 0).await.unwrap();
+    assert!(dir.path().join("new/history").exists());
+}
+
+#[tokio::test]
 async fn neither_stray_chunks_nor_invented_rows_raise_the_measured_size() {
     let (world, _dir) = World::start().await;
     let (replica, real) = (world.replica(0), world.client(0).put("a", data(0, 1_000)).await.unwrap().content);
