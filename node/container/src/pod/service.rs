@@ -190,7 +190,6 @@ impl<'a> Supervisor<'a> {
 
     async fn run_once(&self, current: &mut Option<Run>) -> Result<Exit> {
         let run = current.insert(self.start(self.index).await?);
-        self.update(|it| it.state = Starting);
         tokio::select! {
             biased;
             status = run.process.wait() => Ok(self.explain(run, status).await),
@@ -233,6 +232,10 @@ impl<'a> Supervisor<'a> {
     async fn start(&self, container: usize) -> Result<Run> {
         self.sandbox.lease.held().await;
         let (process, pipes) = self.sandbox.holder.run(container, None).await?;
+        // Before any output is logged, so that whoever sees a line can also run a command in the service.
+        if container == self.index {
+            self.update(|it| it.state = Starting);
+        }
         let mut output = JoinSet::new();
         for (pipe, stderr) in [(pipes.stdout, false), (pipes.stderr, true)] {
             let (pod, index) = (self.sandbox.pod.clone(), self.index);
