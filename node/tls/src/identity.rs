@@ -113,7 +113,7 @@ impl Identity {
         self.not_before() + self.not_after().duration_since(self.not_before()).unwrap_or_default() * 2 / 3
     }
 
-    /// Serves this certificate whatever the SNI, with ALPN `h2` and `http/1.1`. Sessions resume only with this value
+    /// Serves this certificate whatever the SNI, with ALPN for HTTP/1.0 to 2. Sessions resume only with this value
     /// and its clones.
     #[must_use]
     pub fn server_config(&self) -> Arc<ServerConfig> {
@@ -194,6 +194,7 @@ fn server_config(key: CertifiedKey) -> Result<ServerConfig, rustls::Error> {
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
     config.alpn_protocols = alpn();
+    config.alpn_protocols.push(b"http/1.0".into());
     // Tickets cost no memory per visitor, and each ticketer draws and rotates its own keys.
     config.ticketer = rustls::crypto::ring::Ticketer::new()?;
     config.session_storage = Arc::new(NoServerSessionStorage {});

@@ -41,6 +41,7 @@ async fn curl_and_strict_python_accept_a_reloaded_local_ca() {
     let identity = ca.issue(&strings(&["own.test", "*.app.test", "127.0.0.1"])).unwrap();
     assert_eq!(curl(&identity, root, "a.app.test", &[]).await, "HTTP/2.0");
     assert_eq!(curl(&identity, root, "127.0.0.1", &["--http1.1", "--tls-max", "1.2"]).await, "HTTP/1.1");
+    assert_eq!(curl(&identity, root, "own.test", &["--http1.0"]).await, "HTTP/1.0");
     let refused = curl(&identity, root, "other.test", &[]).await;
     assert!(refused.contains("unrecognized name"), "{refused}");
 
