@@ -153,6 +153,20 @@ impl Daemon {
     /// # Errors
     /// When anything is in the way: says what, and what to do.
     pub async fn start(path: &Path, compiler: Compiler, tape: Option<&TapeSettings>) -> Result<Self, StartError> {
+        Self::starting(path, compiler, tape).await
+    }
+
+    /// Boxed, so that it and all that it spawns are compiled in this crate, and not in one that is optimised for size.
+    #[inline(never)]
+    fn starting<'a>(
+        path: &'a Path,
+        compiler: Compiler,
+        tape: Option<&'a TapeSettings>,
+    ) -> futures::future::BoxFuture<'a, Result<Self, StartError>> {
+        Box::pin(Self::wire(path, compiler, tape))
+    }
+
+    async fn wire(path: &Path, compiler: Compiler, tape: Option<&TapeSettings>) -> Result<Self, StartError> {
         clock::fault::begin(path).map_err(|source| StartError::Io { what: "the clock fault file", source })?;
         // A node that was off for long may hold the key that makes it a member again.
         Folder::renew(path, wall())?;

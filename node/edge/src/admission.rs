@@ -1,5 +1,5 @@
 //! Validates a client's request and puts it in one form, whatever its HTTP version and wherever it will run.
-use std::net::IpAddr;
+use std::{borrow::Cow, net::IpAddr, sync::OnceLock};
 
 use bocage_protocol::refusal::{Code, Refusal};
 use http::{
@@ -11,7 +11,7 @@ use http::{
 use crate::{
     Body, headers,
     problem::with_status,
-    proxy::{self, TrustedProxy},
+    proxy::{self, Client, TrustedProxy},
     tls::Secured,
 };
 
@@ -36,28 +36,64 @@ impl Rejected {
     }
 }
 
-/// Returns the hostname to route by: lower case, without port or final dot.
-pub(super) fn admit(parts: &mut Parts, peer: IpAddr, trusted: &[TrustedProxy]) -> Result<String, Rejected> {
+/// What the requests of one connection have in common, so that it is parsed and formatted once.
+pub(super) struct Visitor {
+    peer: Client,
+    first_host: OnceLock<Host>,
+}
+
+#[derive(Clone)]
+pub(super) struct Host {
+    authority: Authority,
+    text: HeaderValue,
+    /// To route by: lower case, without port or final dot.
+    pub(super) name: String,
+}
+
+impl Visitor {
+    pub(super) fn new(peer: IpAddr) -> Self {
+        Self { peer: peer.into(), first_host: OnceLock::new() }
+    }
+
+    fn host(&self, parts: &Parts) -> Result<Cow<'_, Host>, Rejected> {
+        let lines = parts.headers.get_all(header::HOST).into_iter().map(HeaderValue::as_bytes);
+        let named = lines.chain(parts.uri.authority().map(|it| it.as_str().as_bytes()));
+        if let Some(host) = self.first_host.get().filter(|host| named.eq([host.text.as_bytes()])) {
+            return Ok(Cow::Borrowed(host));
+        }
+        let authority = authority(parts)?;
+        let text = authority.as_str().try_into().map_err(|_| Rejected::bad("the request's hostname is invalid"))?;
+        let host = Host { name: authority.host().trim_end_matches('.').to_ascii_lowercase(), authority, text };
+        self.first_host.get_or_init(|| host.clone());
+        Ok(Cow::Owned(host))
+    }
+}
+
+/// Also returns the client's address behind any trusted proxies.
+pub(super) fn admit<'a>(
+    parts: &mut Parts,
+    visitor: &'a Visitor,
+    trusted: &[TrustedProxy],
+) -> Result<(Cow<'a, Host>, IpAddr), Rejected> {
     if parts.method == Method::CONNECT {
         return Err(Rejected(StatusCode::NOT_IMPLEMENTED, "CONNECT is not supported".into()));
     }
-    if headers::list(&parts.headers, "transfer-encoding").any(|coding| !coding.eq_ignore_ascii_case("chunked")) {
+    if headers::list(&parts.headers, header::TRANSFER_ENCODING).any(|coding| !coding.eq_ignore_ascii_case("chunked")) {
         return Err(Rejected(StatusCode::NOT_IMPLEMENTED, "the only supported transfer coding is chunked".into()));
     }
-    let authority = authority(parts)?;
+    let host = visitor.host(parts)?;
     join_cookies(&mut parts.headers);
     check_sizes(parts)?;
     headers::sanitise(&mut parts.headers);
     // The edge itself sends 100 Continue, when the body is first read.
     parts.headers.remove(header::EXPECT);
-    let mut scheme = proxy::identify(&mut parts.headers, peer, &authority, trusted);
+    let (client, mut scheme) = proxy::identify(&mut parts.headers, &visitor.peer, &host.text, trusted);
     if parts.extensions.get::<Secured>().is_some() {
         scheme = Scheme::HTTPS;
-        parts.headers.insert("x-forwarded-proto", HeaderValue::from_static("https"));
+        parts.headers.insert(headers::FORWARDED_PROTO, HeaderValue::from_static("https"));
     }
-    let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
-    make_absolute(parts, scheme, authority)?;
-    Ok(host)
+    make_absolute(parts, scheme, host.authority.clone())?;
+    Ok((host, client))
 }
 
 /// The request target's authority outranks `Host` (RFC 9112, 3.2).
@@ -85,9 +121,11 @@ pub(super) fn make_absolute(parts: &mut Parts, scheme: Scheme, authority: Author
     {
         parts.headers.insert(header::HOST, host);
     }
-    let path = parts.uri.path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
-    let uri = Uri::builder().scheme(scheme).authority(authority).path_and_query(path).build();
-    parts.uri = uri.map_err(|error| Rejected::bad(format!("the request target is invalid: {error}")))?;
+    let mut uri = std::mem::take(&mut parts.uri).into_parts();
+    (uri.scheme, uri.authority) = (Some(scheme), Some(authority));
+    uri.path_and_query.get_or_insert_with(|| PathAndQuery::from_static("/"));
+    parts.uri =
+        Uri::from_parts(uri).map_err(|error| Rejected::bad(format!("the request target is invalid: {error}")))?;
     Ok(())
 }
 
@@ -106,7 +144,7 @@ fn check_sizes(parts: &Parts) -> Result<(), Rejected> {
     let fields = || parts.headers.iter().filter(|(name, _)| *name != header::HOST);
     let target = parts.uri.path_and_query().map_or(0, |target| target.as_str().len());
     let bytes: usize = fields().map(|(name, value)| name.as_str().len() + value.len()).sum();
-    if fields().count() > FIELDS_MAX || target + bytes > HEADER_BYTES_MAX {
+    if (parts.headers.len() > FIELDS_MAX && fields().count() > FIELDS_MAX) || target + bytes > HEADER_BYTES_MAX {
         let detail =
             format!("a request is limited to {FIELDS_MAX} headers and {HEADER_BYTES_MAX} bytes of URL and headers");
         return Err(Rejected(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, detail));
@@ -122,11 +160,19 @@ fn check_sizes(parts: &Parts) -> Result<(), Rejected> {
 mod tests {
     use super::*;
 
+    /// As a connection's first request, which must give the same as after a request for `a`.
     fn admitted(fields: &[(&str, &str)]) -> Option<(String, HeaderMap)> {
-        let request =
-            fields.iter().fold(http::Request::get("/path"), |request, (name, value)| request.header(*name, *value));
-        let (mut parts, ()) = request.body(()).unwrap().into_parts();
-        Some((admit(&mut parts, [127, 0, 0, 1].into(), &[]).ok()?, parts.headers))
+        let ask = |visitor: &Visitor, fields: &[(&str, &str)]| {
+            let request =
+                fields.iter().fold(http::Request::get("/path"), |request, (name, value)| request.header(*name, *value));
+            let (mut parts, ()) = request.body(()).unwrap().into_parts();
+            Some((admit(&mut parts, visitor, &[]).ok()?.0.name.clone(), parts.headers))
+        };
+        let [fresh, used] = [(); 2].map(|()| Visitor::new([127, 0, 0, 1].into()));
+        ask(&used, &[("host", "a")]).unwrap();
+        let first = ask(&fresh, fields);
+        assert_eq!(ask(&used, fields), first);
+        first
     }
 
     #[test]

@@ -20,7 +20,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::PeerStream;
 
 /// Gathered bytes of one stream. A write that would exceed it is passed on at once.
-const BATCH_BYTES_MAX: usize = 16 << 10;
+const BATCH_BYTES_MAX: usize = 64 << 10;
+/// A batch that has grown during a turn waits for another, up to this many.
+const TURNS_MAX: u8 = 4;
 
 pub(super) struct Batched {
     stream: Box<dyn PeerStream>,
@@ -32,6 +34,9 @@ pub(super) struct Batched {
 /// A yield that only the scheduler can end. A plain one would end when the next request wakes the task.
 #[derive(Default)]
 struct Turn {
+    number: u8,
+    /// Of the batch, when the turn began.
+    bytes: usize,
     has_come: AtomicBool,
     task: AtomicWaker,
 }
@@ -53,8 +58,10 @@ impl Batched {
         if self.unsent.is_empty() {
             return Poll::Ready(Ok(()));
         }
+        let bytes = self.unsent.len();
+        let last = self.turn.take_if(|it| it.has_come.load(SeqCst) && it.number < TURNS_MAX && it.bytes < bytes);
         let turn = self.turn.get_or_insert_with(|| {
-            let turn = Arc::<Turn>::default();
+            let turn = Arc::new(Turn { number: last.map_or(1, |it| it.number + 1), bytes, ..Turn::default() });
             let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&Waker::from(turn.clone())));
             turn
         });
@@ -111,6 +118,19 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_batch_that_keeps_growing_is_sent_after_the_last_turn() {
+        let (near, mut far) = tokio::io::duplex(100);
+        let mut batched = Batched::new(Box::new(near));
+        for byte in 0..=TURNS_MAX {
+            assert!(far.read_u8().now_or_never().is_none());
+            batched.write_u8(byte).await.unwrap();
+            batched.flush().await.unwrap();
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(far.read(&mut [0; 100]).now_or_never().unwrap().unwrap(), usize::from(TURNS_MAX) + 1);
+    }
 
     #[tokio::test]
     async fn writes_wait_for_the_scheduler_and_keep_their_order() {

@@ -28,6 +28,13 @@ pub fn keeping(body: Body, kept: impl Send + Unpin + 'static) -> Body {
     Body::new(Keeping::new(body, kept))
 }
 
+/// A response of up to this size is not interrupted by a takedown, and does not count as load on its instance.
+const SHORT_BYTES_MAX: u64 = 64 << 10;
+
+pub(super) fn is_short(body: &Body) -> bool {
+    body.size_hint().upper().is_some_and(|bytes| bytes <= SHORT_BYTES_MAX)
+}
+
 /// Any body, boxed.
 pub(super) fn boxed<B>(body: B) -> Body
 where

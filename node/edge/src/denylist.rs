@@ -13,13 +13,10 @@ use bocage_protocol::{
 };
 use bytes::Bytes;
 use http::Response;
-use http_body::{Body as _, SizeHint};
+use http_body::SizeHint;
 use tokio::sync::watch;
 
-use crate::body::{Body, BoxError, Polled};
-
-/// A response of up to this size is not interrupted by a takedown.
-const UNGUARDED_BYTES_MAX: u64 = 64 << 10;
+use crate::body::{Body, BoxError, Polled, is_short};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -50,7 +47,7 @@ impl Denylist {
         body: Body,
         is_denied: impl Fn(&Self) -> bool + Send + Unpin + 'static,
     ) -> Body {
-        if body.size_hint().upper().is_some_and(|bytes| bytes <= UNGUARDED_BYTES_MAX) {
+        if is_short(&body) {
             return body;
         }
         let mut list = list.subscribe();

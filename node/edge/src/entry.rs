@@ -16,13 +16,14 @@ use bocage_protocol::{
     route::{AppRoute, Attempt, Decision, RequestFacts, Table, Target},
 };
 use http::{Request, Response, StatusCode, request::Parts, uri::Scheme};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use super::{error_page, problem::body_interrupted};
 use crate::{
-    Directed, Limiter, Peers, Portal, Storage, TrustedProxy, admission,
+    Directed, Limiter, Peers, Portal, Storage, TrustedProxy,
+    admission::{self, Visitor},
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
     forward::Forwarder,
     frontend::{self, Frontend},
@@ -34,6 +35,7 @@ use crate::{
     tls::Secured,
     upload::Upload,
     websocket,
+    woken::next_turn,
 };
 
 /// A hostname is resolved to its app within this, or the request fails.
@@ -42,6 +44,7 @@ const RESOLVE_MAX: Duration = Duration::from_secs(5);
 /// Where clients' requests come in.
 pub struct Entry {
     pub(super) me: NodeId,
+    name: headers::NodeName,
     node: NodeHandle,
     forwarder: Forwarder,
     runtime: Arc<dyn Runtime>,
@@ -74,6 +77,7 @@ impl Entry {
         let kept = Arc::new(Semaphore::new(KEPT_BYTES_MAX));
         Self {
             me,
+            name: me.into(),
             node,
             forwarder: Forwarder::new(mesh),
             runtime,
@@ -136,18 +140,23 @@ impl Entry {
 
     /// Answers one request.
     pub async fn answer(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
+        self.answer_visitor(request, &Visitor::new(client)).await
+    }
+
+    pub(super) async fn answer_visitor(&self, request: Request<Incoming>, visitor: &Visitor) -> Response<Body> {
         let (method, version) = (request.method().clone(), request.version());
         let began = Instant::now();
-        let request = request.map(|body| Body::new(Upload::new(body, version)));
+        let request = request
+            .map(|body| if body.is_end_stream() { Body::default() } else { Body::new(Upload::new(body, version)) });
         let is_browser = error_page::is_wanted(request.headers());
         let mut response = match self.storage.as_deref().filter(|storage| storage.recognises(&request)) {
             Some(storage) => {
                 Box::pin(crate::storage::answer(storage, request, |request| {
-                    Box::pin(self.route(request, client, true))
+                    Box::pin(self.route(request, visitor, began, true))
                 }))
                 .await
             }
-            None => self.route(request, client, false).await,
+            None => self.route(request, visitor, began, false).await,
         };
         if error_page::take_mark(&mut response) && is_browser {
             response = Box::pin(error_page::of(response)).await;
@@ -155,30 +164,34 @@ impl Entry {
         if let Some(metrics) = &self.metrics {
             metrics.observe(response.status(), began.elapsed());
         }
+        next_turn().await;
         body::for_method(&method, response)
     }
 
-    async fn route(&self, request: Request<Body>, client: IpAddr, is_s3: bool) -> Response<Body> {
+    async fn route(&self, request: Request<Body>, visitor: &Visitor, began: Instant, is_s3: bool) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
         let upgrade = websocket::requested(&mut parts);
-        let host = match admission::admit(&mut parts, client, &self.trusted) {
-            Ok(host) => host,
+        let (host, client) = match admission::admit(&mut parts, visitor, &self.trusted) {
+            Ok(admitted) => admitted,
             Err(rejected) => return rejected.response(),
         };
-        if let Some(refusal) = self.limiter.refuse(&parts.headers) {
+        let host = &*host.name;
+        if let Some(refusal) = self.limiter.refuse(client, began) {
             return refusal;
         }
         if let Some(hairpin) = parts.extensions.get::<crate::Hairpin>()
-            && let Some(refusal) = Box::pin(hairpin.refuse(self, &host, is_s3)).await
+            && let Some(refusal) = Box::pin(hairpin.refuse(self, host, is_s3)).await
         {
             return refusal;
         }
         let request = Request::from_parts(parts, body);
-        if let Some(portal) = self.portal_at(&host).filter(|portal| portal.takes(&request)) {
+        if let Some(portal) = self.portal_at(host).filter(|portal| portal.takes(&request)) {
             return portal.answer(request).await;
         }
-        let directed = match self.storage.as_deref().filter(|_| is_s3 || self.node.table().route(&host).is_none()) {
-            Some(storage) => storage.direct(&host, request).await,
+        let mut table = self.node.table();
+        let mut known = route_in(&table, host);
+        let directed = match self.storage.as_deref().filter(|_| is_s3 || known.is_none()) {
+            Some(storage) => storage.direct(host, request).await,
             None => Directed::Route(None, request),
         };
         let (bucket, (mut parts, body)) = match directed {
@@ -186,26 +199,31 @@ impl Entry {
             Directed::Answered(response) => return response,
         };
         // A redirect to another hostname would break the request's signature.
-        let (may_redirect, host) = (bucket.is_none(), bucket.unwrap_or(host));
+        let (may_redirect, host) = (bucket.is_none(), bucket.as_deref().unwrap_or(host));
+        if bucket.is_some() {
+            known = route_in(&table, host);
+        }
         let trace = headers::trace(&mut parts.headers);
-        let policy = |table: &Table| table.route(&host).map(|route| route.http).unwrap_or_default();
+        let policy = |route: Option<&Arc<AppRoute>>| route.map(|route| route.http).unwrap_or_default();
         let mut attempt = Attempt::default();
         // Resolved before the body is read, because the route says how long to wait for it.
-        if self.node.table().route(&host).is_none() {
+        if known.is_none() {
             attempt.resolved = true;
-            if let Err(refusal) = self.resolve(&host, trace, RESOLVE_MAX).await {
+            if let Err(refusal) = self.resolve(host, trace, RESOLVE_MAX).await {
                 return problem(&refusal);
             }
+            table = self.node.table();
+            known = route_in(&table, host);
         }
         if may_redirect
             && parts.uri.scheme() == Some(&Scheme::HTTP)
-            && let Some((frontend, route)) = self.frontend.as_deref().zip(self.known(&host))
-            && !self.denylist.borrow().covers(&route)
-            && let Some(response) = frontend::intercept(frontend, &route, &host, &parts).await
+            && let Some((frontend, route)) = self.frontend.as_deref().zip(known)
+            && !self.denylist.borrow().covers(route)
+            && let Some(response) = frontend::intercept(frontend, route, host, &parts).await
         {
             return response;
         }
-        let upload = Activity::new(policy(&self.node.table()).idle_timeout);
+        let upload = Activity::new(policy(known).idle_timeout);
         let mut body = match Replay::within(&upload, body, &self.kept).await {
             Some(Ok(body)) => body,
             Some(Err(_)) => return body_interrupted(),
@@ -216,21 +234,24 @@ impl Entry {
                 );
             }
         };
-        let is_keyed = parts.headers.contains_key(headers::IDEMPOTENCY_KEY);
+        let is_keyed = || parts.headers.contains_key(headers::IDEMPOTENCY_KEY);
 
         let started = Instant::now();
         let mut last: Option<Response<Body>> = None;
         let mut is_overloaded = false;
-        let mut changed = self.node.table_changed();
+        next_turn().await;
         loop {
-            let table = Arc::clone(&changed.borrow_and_update());
-            if table.route(&host).is_some_and(|route| self.denylist.borrow().covers(route)) {
+            let newest = self.node.table();
+            if !Arc::ptr_eq(&newest, &table) {
+                table = newest;
+                known = route_in(&table, host);
+            }
+            if known.is_some_and(|route| self.denylist.borrow().covers(route)) {
                 return crate::denylist::response();
             }
-            let http = policy(&table);
-            let repeatable = parts.method.is_idempotent() || (is_keyed && http.retry_keyed);
-            let facts =
-                RequestFacts { host: &host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
+            let http = policy(known);
+            let repeatable = parts.method.is_idempotent() || (http.retry_keyed && is_keyed());
+            let facts = RequestFacts { host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
             let decision = table.decide_by_load(&facts, &attempt, |instance| self.busy_requests(instance));
             attempt.follows(&decision);
             match decision {
@@ -249,11 +270,19 @@ impl Entry {
                     let in_flight = self.load.begin(target.instance);
                     let mut request = copy_of(&parts, sent);
                     let to_app = upgrade.as_ref().map(|_| websocket::offer(&mut request));
-                    match self.attempt(request.map(|body| upload.watch(body)), &target, http.idle_timeout).await {
+                    match self.attempt(request.map(|body| upload.watch(body)), &target, trace, http.idle_timeout).await
+                    {
                         Tried::Answered(response) => {
-                            let route = table.of_cell(target.instance.cell).cloned().unwrap_or_default();
-                            let response =
-                                response.map(|body| self.guard(Body::new(Keeping::new(body, in_flight)), route));
+                            let response = response.map(|body| {
+                                if body::is_short(&body) {
+                                    body
+                                } else {
+                                    self.guard(
+                                        Body::new(Keeping::new(body, in_flight)),
+                                        known.cloned().unwrap_or_default(),
+                                    )
+                                }
+                            });
                             return match upgrade.zip(to_app) {
                                 Some((client, to_app)) => websocket::switch(response, client, to_app, upload),
                                 None => response,
@@ -271,7 +300,7 @@ impl Entry {
                     }
                 }
                 Decision::Resolve => {
-                    if let Err(refusal) = self.resolve(&host, trace, RESOLVE_MAX).await {
+                    if let Err(refusal) = self.resolve(host, trace, RESOLVE_MAX).await {
                         return problem(&attempt.ends_with(refusal));
                     }
                 }
@@ -280,10 +309,12 @@ impl Entry {
                     return why;
                 }
                 Decision::Refresh => {
-                    let _ = self.resolve(&host, trace, Duration::from_millis(100)).await;
+                    let _ = self.resolve(host, trace, Duration::from_millis(100)).await;
                 }
                 Decision::Hold { at_most, .. } => {
-                    let _ = tokio::time::timeout(at_most, changed.changed()).await;
+                    let mut tables = self.node.table_changed();
+                    let _ =
+                        Box::pin(tokio::time::timeout(at_most, tables.wait_for(|it| !Arc::ptr_eq(it, &table)))).await;
                 }
                 Decision::Refuse(refusal) => return last.unwrap_or_else(|| problem(&refusal)),
             }
@@ -310,8 +341,7 @@ impl Entry {
     }
 
     fn known(&self, host: &str) -> Option<Arc<AppRoute>> {
-        let table = self.node.table();
-        table.of_cell(table.route(host)?.cell).cloned()
+        route_in(&self.node.table(), host).cloned()
     }
 
     async fn resolve(&self, host: &str, trace: TraceId, within: Duration) -> Result<(), Refusal> {
@@ -325,11 +355,11 @@ impl Entry {
         }
     }
 
-    async fn attempt(&self, request: Request<Body>, target: &Target, idle: Duration) -> Tried {
+    async fn attempt(&self, request: Request<Body>, target: &Target, trace: TraceId, idle: Duration) -> Tried {
         if !target.local {
             return Box::pin(self.forwarder.send(target, request, idle)).await;
         }
-        match local::serve(self.me, &*self.runtime, target.instance, request, idle).await {
+        match local::serve(&self.name, &*self.runtime, target.instance, request, trace, idle).await {
             Ok(response) => Tried::Answered(response),
             Err(error) => match local::declined(&error) {
                 Some(why) => Tried::Failed { perhaps_done: false, why },
@@ -338,6 +368,10 @@ impl Entry {
             },
         }
     }
+}
+
+fn route_in<'a>(table: &'a Table, host: &str) -> Option<&'a Arc<AppRoute>> {
+    table.of_cell(table.route(host)?.cell)
 }
 
 fn copy_of(parts: &Parts, body: Body) -> Request<Body> {

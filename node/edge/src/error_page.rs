@@ -12,7 +12,7 @@ const PROBLEM_MAX: Duration = Duration::from_secs(2);
 
 /// Browsers put HTML first when they navigate. Other clients that merely accept it keep getting JSON.
 pub(super) fn is_wanted(request: &HeaderMap) -> bool {
-    let mut accepted = headers::list(request, "accept");
+    let mut accepted = headers::list(request, header::ACCEPT);
     accepted.next() == Some("text/html") && accepted.next().is_none_or(|second| second == "application/xhtml+xml")
 }
 
@@ -75,7 +75,7 @@ mod tests {
         let [mut ours, mut apps] = [(); 2].map(|()| crate::problem(&Refusal::definite(Code::NotFound, "no <b>&")));
         apps.extensions_mut().clear();
         for response in [&mut ours, &mut apps] {
-            headers::answered_by(response, NodeId::default());
+            headers::answered_by(response, &NodeId::default().into());
         }
         assert!(take_mark(&mut ours) && !take_mark(&mut apps));
         let page = of(ours).await.into_body().collect().await.unwrap().to_bytes();

@@ -10,7 +10,7 @@ use http::{Request, header};
 
 use crate::{
     Peers,
-    body::{self, Body, Keeping, boxed},
+    body::{self, Body, Keeping},
     entry::Tried,
     headers,
     pool::{Pool, SendError, Sender},
@@ -37,10 +37,13 @@ impl Forwarder {
     /// Resolves with the response head.
     pub(super) async fn send(&self, target: &Target, mut request: Request<Body>, idle: Duration) -> Tried {
         let probing = self.peers.probe(target.node);
-        let sender = match tokio::time::timeout(OPEN_MAX, self.pool.sender(&*self.peers, target.node)).await {
-            Ok(Ok(sender)) => sender,
-            Ok(Err(error)) => return untouched(&error.to_string()),
-            Err(_) => return untouched("the peer did not accept the request in time"),
+        let sender = match self.pool.connected(&*self.peers, target.node) {
+            Some(sender) => sender,
+            None => match Box::pin(tokio::time::timeout(OPEN_MAX, self.pool.sender(&*self.peers, target.node))).await {
+                Ok(Ok(sender)) => sender,
+                Ok(Err(error)) => return untouched(&error.to_string()),
+                Err(_) => return untouched("the peer did not accept the request in time"),
+            },
         };
         let has_flow_control = matches!(sender, Sender::Http2(_));
         headers::address(request.headers_mut(), target.instance, idle);
@@ -51,7 +54,7 @@ impl Forwarder {
         // In a task, so that a client's hang-up does not reset the stream before the guest has read the body.
         let sent = if has_body { tokio::spawn(sent).await } else { Ok(sent.await) };
         let mut response = match sent {
-            Ok(Some(Ok(response))) => response.map(boxed),
+            Ok(Some(Ok(response))) => response,
             Ok(Some(Err(SendError { cause, untouched: true }))) => return untouched(&cause.to_string()),
             Ok(Some(Err(SendError { cause, untouched: false }))) => {
                 let detail = format!("the instance stopped responding ({cause}); the outcome is unknown");

@@ -53,7 +53,7 @@ impl PeerClient {
     pub async fn send(&self, peer: NodeId, head: http::request::Builder, body: Body) -> Option<Body> {
         let request = head.method("POST").uri("http://peer/").body(body).ok()?;
         let response = self.pool.sender(&*self.peers, peer).await.ok()?.send(request).await.ok()?;
-        response.status().is_success().then(|| boxed(response.into_body()))
+        response.status().is_success().then(|| response.into_body())
     }
 }
 

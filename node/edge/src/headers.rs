@@ -3,6 +3,7 @@ use std::{cell::RefCell, time::Duration};
 
 use bocage_node_core::runtime::Rested;
 use bocage_protocol::id::{CellId, InstanceId, NodeId, TraceId};
+use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 /// A client names a request that it may repeat.
@@ -23,33 +24,49 @@ pub(super) const BUSY: HeaderName = HeaderName::from_static("x-bocage-busy");
 /// Beside [`NODE`]: the node made this error, and not the app.
 pub(super) const PROBLEM: HeaderName = HeaderName::from_static("x-bocage-problem");
 
+pub(super) const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+pub(super) const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+
+/// The value of [`NODE`].
+pub(super) struct NodeName(HeaderValue);
+
+impl From<NodeId> for NodeName {
+    fn from(node: NodeId) -> Self {
+        Self(node.short().try_into().expect("base32 is valid in a header"))
+    }
+}
+
 /// The client's trace, or a new one; the header is set for whoever comes next.
 pub(super) fn trace(headers: &mut HeaderMap) -> TraceId {
     let given = headers.get(TRACEPARENT).and_then(|value| value.to_str().ok()).and_then(parse_traceparent);
     if let Some(trace) = given {
         return trace;
     }
-    let Some(bytes) = random_ids() else { return TraceId::default() };
-    let (trace, span) = bytes.split_at(16);
-    let mut text = *b"00-00000000000000000000000000000000-0000000000000000-00";
-    data_encoding::HEXLOWER.encode_mut(trace, &mut text[3..35]);
-    data_encoding::HEXLOWER.encode_mut(span, &mut text[36..52]);
-    if let Ok(mut value) = HeaderValue::from_bytes(&text) {
-        // Keeps it out of HTTP/2's header table, where it would evict the fields that repeat.
-        value.set_sensitive(true);
-        headers.insert(TRACEPARENT, value);
-    }
-    TraceId(trace.try_into().unwrap_or_default())
+    let Some((trace, value)) = new_trace() else { return TraceId::default() };
+    headers.insert(TRACEPARENT, value);
+    trace
 }
 
-/// A trace id and a span id. One system call serves many requests.
-fn random_ids() -> Option<[u8; 24]> {
-    thread_local!(static UNUSED: RefCell<Vec<[u8; 24]>> = const { RefCell::new(Vec::new()) });
+/// One system call and one allocation serve many requests.
+fn new_trace() -> Option<(TraceId, HeaderValue)> {
+    const BLANK: [u8; 55] = *b"00-00000000000000000000000000000000-0000000000000000-00";
+    const BATCH: usize = 64;
+    thread_local!(static UNUSED: RefCell<Vec<(TraceId, HeaderValue)>> = const { RefCell::new(Vec::new()) });
     UNUSED.with_borrow_mut(|unused| {
         if unused.is_empty() {
-            let mut batch = vec![[0; 24]; 64];
-            getrandom::fill(batch.as_flattened_mut()).ok()?;
-            *unused = batch;
+            let (mut ids, mut texts) = (vec![[0; 24]; BATCH], vec![BLANK; BATCH]);
+            getrandom::fill(ids.as_flattened_mut()).ok()?;
+            for (id, text) in ids.iter().zip(&mut texts) {
+                data_encoding::HEXLOWER.encode_mut(&id[..16], &mut text[3..35]);
+                data_encoding::HEXLOWER.encode_mut(&id[16..], &mut text[36..52]);
+            }
+            let mut texts = Bytes::from(texts.into_flattened());
+            for id in ids {
+                let mut value = HeaderValue::from_maybe_shared(texts.split_to(BLANK.len())).ok()?;
+                // Keeps it out of HTTP/2's header table, where it would evict the fields that repeat.
+                value.set_sensitive(true);
+                unused.push((TraceId(*id.first_chunk()?), value));
+            }
         }
         unused.pop()
     })
@@ -68,8 +85,7 @@ fn parse_traceparent(text: &str) -> Option<TraceId> {
 
 /// Addresses a request to an instance on a peer.
 pub(super) fn address(headers: &mut HeaderMap, instance: InstanceId, left: Duration) {
-    let named = format!("{}/{}", instance.cell, instance.number);
-    if let Ok(value) = HeaderValue::from_str(&named) {
+    if let Some((_, value)) = last_address(|it| it.0 == instance, || Some(address_of(instance))) {
         headers.insert(INSTANCE, value);
     }
     headers.insert(LEFT, HeaderValue::from(u64::try_from(left.as_millis()).unwrap_or(u64::MAX)));
@@ -78,15 +94,36 @@ pub(super) fn address(headers: &mut HeaderMap, instance: InstanceId, left: Durat
 /// Whom a peer's edge means, and how long it waits; takes both headers away.
 pub(super) fn addressed(headers: &mut HeaderMap) -> Option<(InstanceId, Duration)> {
     let named = headers.remove(INSTANCE)?;
-    let (cell, number) = named.to_str().ok()?.split_once('/')?;
-    let instance = InstanceId { cell: cell.parse::<CellId>().ok()?, number: number.parse().ok()? };
+    let parse = || {
+        let (cell, number) = named.to_str().ok()?.split_once('/')?;
+        let instance = InstanceId { cell: cell.parse::<CellId>().ok()?, number: number.parse().ok()? };
+        Some(address_of(instance))
+    };
+    let (instance, _) = last_address(|it| it.1 == named, parse)?;
     let left = headers.remove(LEFT)?.to_str().ok()?.parse().ok()?;
     Some((instance, Duration::from_millis(left)))
 }
 
+type Address = (InstanceId, HeaderValue);
+
+fn address_of(instance: InstanceId) -> Address {
+    (instance, format!("{}/{}", instance.cell, instance.number).try_into().expect("an id is valid in a header"))
+}
+
+/// Most of a busy thread's requests are for the same instance as the one before.
+fn last_address(fits: impl FnOnce(&Address) -> bool, make: impl FnOnce() -> Option<Address>) -> Option<Address> {
+    thread_local!(static LAST: RefCell<Option<Address>> = const { RefCell::new(None) });
+    LAST.with_borrow_mut(|last| {
+        if !last.as_ref().is_some_and(fits) {
+            *last = make();
+        }
+        last.clone()
+    })
+}
+
 /// What an answer shall carry: who gave it and, where its guest has read what may not be current, how old that may be, in whole
 /// seconds and rounded up (RFC 9111, 5.1).
-pub(super) fn answered_by<B>(response: &mut http::Response<B>, node: NodeId) {
+pub(super) fn answered_by<B>(response: &mut http::Response<B>, node: &NodeName) {
     let rested = response.extensions().get::<Rested>().copied();
     let is_problem = response.extensions().get::<bocage_protocol::refusal::Refusal>().is_some();
     let headers = response.headers_mut();
@@ -97,20 +134,30 @@ pub(super) fn answered_by<B>(response: &mut http::Response<B>, node: NodeId) {
     if is_problem {
         headers.insert(PROBLEM, HeaderValue::from_static("true"));
     }
-    if let Ok(value) = HeaderValue::from_str(&node.short()) {
-        headers.insert(NODE, value);
-    }
+    headers.insert(NODE, node.0.clone());
 }
 
 /// Removes the fields of one connection (RFC 9110, 7.6.1) and those that only edges may set.
 pub(super) fn sanitise(headers: &mut HeaderMap) {
-    const HOP_BY_HOP: [&str; 7] =
-        ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade", "http2-settings"];
+    let is_private = |name: &str| {
+        name.starts_with("x-bocage-")
+            || matches!(
+                name,
+                "connection"
+                    | "keep-alive"
+                    | "proxy-connection"
+                    | "te"
+                    | "transfer-encoding"
+                    | "upgrade"
+                    | "http2-settings"
+            )
+    };
+    if !headers.keys().any(|name| is_private(name.as_str())) {
+        return;
+    }
     let listed: Vec<String> =
-        list(headers, "connection").filter(|name| !HOP_BY_HOP.contains(name)).map(str::to_ascii_lowercase).collect();
-    remove_if(headers, |name| {
-        name.starts_with("x-bocage-") || HOP_BY_HOP.contains(&name) || listed.iter().any(|it| it == name)
-    });
+        list(headers, header::CONNECTION).filter(|name| !is_private(name)).map(str::to_ascii_lowercase).collect();
+    remove_if(headers, |name| is_private(name) || listed.iter().any(|it| it == name));
 }
 
 pub(super) fn remove_if(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
@@ -121,7 +168,7 @@ pub(super) fn remove_if(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool
 }
 
 /// The elements of a comma-separated field, over all its lines. An element that is not UTF-8 is empty.
-pub(super) fn list<'a>(headers: &'a HeaderMap, name: &'static str) -> impl DoubleEndedIterator<Item = &'a str> {
+pub(super) fn list(headers: &HeaderMap, name: HeaderName) -> impl DoubleEndedIterator<Item = &str> {
     let elements = headers.get_all(name).into_iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
     elements.map(|element| str::from_utf8(element).unwrap_or_default().trim())
 }
@@ -134,6 +181,7 @@ mod tests {
         let instance = InstanceId { cell: CellId::of(b"c"), number: 3 };
         let mut headers = HeaderMap::new();
         address(&mut headers, instance, Duration::from_millis(1_500));
+        address(&mut HeaderMap::new(), InstanceId { number: 4, ..instance }, Duration::ZERO);
         assert_eq!(addressed(&mut headers), Some((instance, Duration::from_millis(1_500))));
         assert!(headers.is_empty());
     }
@@ -145,7 +193,7 @@ mod tests {
             if let Some(ms) = rested {
                 response.extensions_mut().insert(Rested(Duration::from_millis(ms)));
             }
-            answered_by(&mut response, NodeId::default());
+            answered_by(&mut response, &NodeId::default().into());
             response.headers().get(header::AGE).map(|age| age.to_str().unwrap().to_owned())
         };
         assert_eq!(aged(Some(61_001)).as_deref(), Some("62"));

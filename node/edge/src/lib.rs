@@ -21,6 +21,7 @@ mod limiter;
 mod load;
 mod forward;
 mod pool;
+mod multiplex;
 mod batched;
 mod spool;
 mod peers;
@@ -29,6 +30,9 @@ mod local;
 pub mod routes;
 pub mod tcp;
 mod upstream;
+mod keepalive;
+mod woken;
+mod timer;
 mod compress;
 mod websocket;
 mod idempotency;
@@ -41,6 +45,7 @@ mod metrics;
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bocage_node_core::{idle::Requests, leaving::Leaving, sources::Places};
+use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Version, header};
 use hyper::body::Incoming;
 use hyper_util::{
@@ -48,6 +53,8 @@ use hyper_util::{
     server::conn::auto,
 };
 use tokio::net::{TcpListener, TcpStream};
+
+use self::woken::Woken;
 
 pub use body::{Body, full, keeping};
 pub use denylist::Denylist;
@@ -85,8 +92,17 @@ const STREAMS_MAX: u32 = 128;
 /// Serves clients until the node leaves. A listener that is `kept` for the next process takes no client from the moment on at
 /// which clients are asked to go: the next process finds them waiting.
 pub async fn serve(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving: Leaving) {
-    accept(listener, kept, &leaving, |socket, client| connection(socket, client, None, entry.clone(), leaving.clone()))
-        .await;
+    serving(listener, kept, entry, leaving).await;
+}
+
+/// The body of an `async fn` is compiled in the crate that polls it, with that crate's optimisation. A boxed one is
+/// compiled here.
+#[inline(never)]
+fn serving(listener: TcpListener, kept: bool, entry: Arc<Entry>, leaving: Leaving) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let handle = |socket, client| connection(socket, client, None, entry.clone(), leaving.clone());
+        accept(listener, kept, &leaving, handle).await;
+    })
 }
 
 async fn accept<F>(listener: TcpListener, kept: bool, leaving: &Leaving, handle: impl Fn(TcpStream, IpAddr) -> F)
@@ -116,7 +132,8 @@ async fn connection(
     entry: Arc<Entry>,
     mut ends: Leaving,
 ) {
-    let parts = ends.clone();
+    // Shared within the connection, so that requests on other cores do not contend for the counts.
+    let shared = Arc::new((entry, ends.clone(), admission::Visitor::new(client)));
     let requests = Requests::default();
     let ceased = requests.cease(HEADERS_MAX);
     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
@@ -124,40 +141,44 @@ async fn connection(
             request.extensions_mut().insert(secured);
         }
         requests.note();
-        let (entry, parts) = (Arc::clone(&entry), parts.clone());
-        async move {
-            let version = request.version();
-            let mut answer = entry.answer(request, client).await;
+        let shared = Arc::clone(&shared);
+        // Boxed, because hyper moves it several times.
+        Box::pin(async move {
+            let ((entry, parts, visitor), version) = (&*shared, request.version());
+            let mut answer = entry.answer_visitor(request, visitor).await;
             if parts.is_parting() && version <= Version::HTTP_11 {
                 answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, std::convert::Infallible>(answer)
-        }
+        })
     });
     let server = server();
     let mut connection = std::pin::pin!(server.serve_connection_with_upgrades(TokioIo::new(socket), service));
+    let ending = std::pin::pin!(async {
+        tokio::select! {
+            any = ceased => any,
+            () = ends.closing() => true,
+        }
+    });
     let served = tokio::select! {
+        biased;
+        is_graceful = Woken::new(ending) => {
+            connection.as_mut().graceful_shutdown();
+            if is_graceful { connection.await } else { Ok(()) }
+        }
         served = connection.as_mut() => served,
-        any = ceased => {
-            connection.as_mut().graceful_shutdown();
-            if any { connection.await } else { Ok(()) }
-        }
-        () = ends.closing() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
-        }
     };
     if let Err(error) = served {
         tracing::trace!(%error, %client, "a client's connection ended");
     }
 }
 
-/// How HTTP is spoken with anybody outside.
+/// How HTTP is spoken with anybody outside. Each connection needs its own, because of the timer.
 fn server() -> auto::Builder<TokioExecutor> {
     let mut server = auto::Builder::new(TokioExecutor::new());
     server
         .http1()
-        .timer(TokioTimer::new())
+        .timer(timer::Reused::new())
         .header_read_timeout(HEADERS_MAX)
         .max_buf_size(PARSED_BYTES_MAX as usize)
         .max_headers(PARSED_FIELDS_MAX)

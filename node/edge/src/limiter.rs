@@ -7,7 +7,7 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
 };
 use bocage_task::{lock, pace::Bucket};
-use http::{HeaderMap, Response};
+use http::Response;
 
 use crate::{Body, problem};
 
@@ -37,11 +37,9 @@ impl Limiter {
         Self { per_second, burst, only_public, clients: Mutex::default() }
     }
 
-    /// For an admitted request, whose headers name the client behind any trusted proxies.
-    pub(super) fn refuse(&self, headers: &HeaderMap) -> Option<Response<Body>> {
-        let client = headers.get("x-real-ip")?.to_str().ok()?.parse().ok()?;
+    pub(super) fn refuse(&self, client: IpAddr, now: Instant) -> Option<Response<Body>> {
         // The response's `Retry-After: 1` is enough at any rate.
-        (!self.admits(client, Instant::now())).then(|| {
+        (!self.admits(client, now)).then(|| {
             let detail = format!("too many requests from your address: the limit is {} per second", self.per_second);
             problem(&Refusal::definite(Code::Full, detail))
         })

@@ -30,8 +30,9 @@ impl Load {
 impl Drop for InFlight {
     fn drop(&mut self) {
         let mut counts = self.0.lock();
-        if let Some(count @ 2..) = counts.remove(&self.1) {
-            counts.insert(self.1, count - 1);
+        match counts.get_mut(&self.1) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = counts.remove(&self.1),
         }
     }
 }

@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use bocage_node_core::runtime::{Activity, RequestContext, RunError, Runtime};
 use bocage_protocol::{
-    id::{InstanceId, NodeId},
+    id::{InstanceId, TraceId},
     refusal::{Code, Refusal},
 };
 use http::{Request, Response, StatusCode, header};
@@ -11,17 +11,15 @@ use http::{Request, Response, StatusCode, header};
 use crate::{Body, full, headers, idempotency, problem::with_status, websocket};
 
 pub(super) async fn serve(
-    me: NodeId,
+    me: &headers::NodeName,
     runtime: &dyn Runtime,
     instance: InstanceId,
     mut request: Request<Body>,
+    trace: TraceId,
     idle: Duration,
 ) -> Result<Response<Body>, RunError> {
-    let context = RequestContext {
-        session: idempotency::scope(instance.cell, &request),
-        trace: headers::trace(request.headers_mut()),
-        deadline: Instant::now() + idle,
-    };
+    let context =
+        RequestContext { session: idempotency::scope(instance.cell, &request), trace, deadline: Instant::now() + idle };
     let activity = Activity::new(idle);
     request.extensions_mut().insert(activity.clone());
     let mut response =

@@ -4,20 +4,24 @@
 //! therefore leaves no unread bytes in the link's window, which Raft and the liveness probes share.
 use std::{
     collections::BTreeMap,
-    error::Error as _,
     sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll, Waker},
     time::{Duration, Instant},
 };
 
 use bocage_protocol::id::NodeId;
+use bytes::Bytes;
+use h2::client::SendRequest;
 use http::{Request, Response, uri::PathAndQuery};
-use hyper::{
-    body::Incoming,
-    client::conn::{http1, http2},
-};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 
-use crate::{Body, PARSED_FIELDS_MAX, Peers, batched::Batched, body::BoxError, full};
+use crate::{
+    Body, PARSED_FIELDS_MAX, Peers,
+    batched::Batched,
+    body::{BoxError, boxed},
+    multiplex,
+};
 
 /// Requests in flight from one edge to one peer; further ones wait.
 pub(super) const STREAMS_MAX: u32 = 4_095;
@@ -38,7 +42,7 @@ enum Slot {
     #[default]
     Empty,
     Http2 {
-        sender: http2::SendRequest<Body>,
+        sender: SendRequest<Bytes>,
         relayed: bool,
     },
     Http1 {
@@ -48,18 +52,29 @@ enum Slot {
 
 /// Sends one request.
 pub(super) enum Sender {
-    Http2(http2::SendRequest<Body>),
+    Http2(SendRequest<Bytes>),
     /// To a node of release 0.1.0: one stream per request.
     Http1(http1::SendRequest<Body>),
 }
 
 pub(super) struct SendError {
-    pub(super) cause: hyper::Error,
+    pub(super) cause: BoxError,
     /// The peer certainly did not process the request.
     pub(super) untouched: bool,
 }
 
 impl Pool {
+    /// What [`Self::sender`] would return, if that is an open HTTP/2 connection.
+    pub(super) fn connected(&self, peers: &dyn Peers, peer: NodeId) -> Option<Sender> {
+        let is_relayed = peers.is_relayed(peer);
+        let slots = bocage_task::lock(&self.0);
+        let mut slot = slots.get(&peer)?.try_lock().ok()?;
+        match (slot.is_usable(), &*slot) {
+            (true, Slot::Http2 { sender, relayed }) if *relayed == is_relayed => Some(Sender::Http2(sender.clone())),
+            _ => None,
+        }
+    }
+
     pub(super) async fn sender(&self, peers: &dyn Peers, peer: NodeId) -> Result<Sender, BoxError> {
         let mut slot = self.slot(peer).lock_owned().await;
         let is_relayed = peers.is_relayed(peer);
@@ -84,61 +99,63 @@ impl Pool {
     fn slot(&self, peer: NodeId) -> Arc<tokio::sync::Mutex<Slot>> {
         let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !slots.contains_key(&peer) {
-            slots.retain(|_, slot| Arc::strong_count(slot) > 1 || slot.try_lock().is_ok_and(|slot| slot.is_usable()));
+            slots.retain(|_, slot| {
+                Arc::strong_count(slot) > 1 || slot.try_lock().is_ok_and(|mut slot| slot.is_usable())
+            });
         }
         Arc::clone(slots.entry(peer).or_default())
     }
 }
 
 impl Slot {
-    fn is_usable(&self) -> bool {
+    fn is_usable(&mut self) -> bool {
         match self {
             Self::Empty => false,
-            Self::Http2 { sender, .. } => !sender.is_closed(),
+            // It fails from a GOAWAY on. It is never pending, because only its clones send.
+            Self::Http2 { sender, .. } => {
+                matches!(sender.poll_ready(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(())))
+            }
             Self::Http1 { until } => Instant::now() < *until,
         }
     }
 }
 
 /// Sends a request that names no instance. Any response shows that the peer speaks HTTP/2.
-async fn probe(stream: Box<dyn crate::PeerStream>) -> Result<http2::SendRequest<Body>, BoxError> {
-    let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+async fn probe(stream: Box<dyn crate::PeerStream>) -> Result<SendRequest<Bytes>, BoxError> {
+    let (sender, connection) = h2::client::Builder::new()
+        .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_header_list_size(HEAD_BYTES_MAX)
+        .max_send_buffer_size(2 * STREAM_WINDOW_BYTES as usize)
         .max_concurrent_reset_streams(STREAMS_MAX as usize)
         .max_local_error_reset_streams(None)
-        .handshake(TokioIo::new(Batched::new(stream)))
+        .enable_push(false)
+        .handshake(Batched::new(stream))
         .await?;
     tokio::spawn(connection);
-    sender.send_request(Request::options("http://peer/").body(full(""))?).await?;
+    let request = Request::options("http://peer/").body(Body::default())?;
+    multiplex::send(sender.clone(), request).await.map_err(|error| error.cause)?;
     Ok(sender)
 }
 
 impl Sender {
-    pub(super) async fn send(self, mut request: Request<Body>) -> Result<Response<Incoming>, SendError> {
-        let sent = match self {
-            Self::Http2(mut sender) => sender.try_send_request(request).await,
-            Self::Http1(mut sender) => {
-                *request.uri_mut() =
-                    request.uri().path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/")).into();
-                sender.try_send_request(request).await
-            }
-        };
-        sent.map_err(|mut error| {
-            let unsent = error.take_message().is_some();
-            let cause = error.into_error();
-            SendError {
-                untouched: unsent
-                    || cause.source().and_then(|source| source.downcast_ref()).is_some_and(is_unprocessed),
-                cause,
-            }
-        })
+    pub(super) async fn send(self, request: Request<Body>) -> Result<Response<Body>, SendError> {
+        match self {
+            Self::Http2(sender) => multiplex::send(sender, request).await,
+            Self::Http1(sender) => Box::pin(send_http1(sender, request)).await,
+        }
     }
 }
 
-/// RFC 9113, 8.7.
-fn is_unprocessed(error: &h2::Error) -> bool {
-    let reason = if error.is_go_away() { h2::Reason::NO_ERROR } else { h2::Reason::REFUSED_STREAM };
-    error.is_remote() && error.reason() == Some(reason)
+async fn send_http1(
+    mut sender: http1::SendRequest<Body>,
+    mut request: Request<Body>,
+) -> Result<Response<Body>, SendError> {
+    *request.uri_mut() = request.uri().path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/")).into();
+    match sender.try_send_request(request).await {
+        Ok(response) => Ok(response.map(boxed)),
+        Err(mut error) => {
+            Err(SendError { untouched: error.take_message().is_some(), cause: error.into_error().into() })
+        }
+    }
 }

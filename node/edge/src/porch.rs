@@ -27,6 +27,7 @@ use crate::{
     frontend, full, headers, local, pool,
     problem::problem,
     tls,
+    woken::Woken,
 };
 
 /// A peer that does not finish its headers so long is closed on.
@@ -36,7 +37,7 @@ const CLOSE_AFTER: Duration = Duration::from_millis(100);
 
 /// Where peers' edges hand requests over.
 pub struct Porch {
-    me: NodeId,
+    me: headers::NodeName,
     runtime: Arc<dyn Runtime>,
     leaving: Leaving,
     entry: Option<Arc<Entry>>,
@@ -48,7 +49,13 @@ impl Porch {
     /// A porch on node `me`.
     #[must_use]
     pub fn new(me: NodeId, runtime: Arc<impl Runtime>, leaving: Leaving) -> Self {
-        Self { me, runtime, leaving, entry: None, places: Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX) }
+        Self {
+            me: me.into(),
+            runtime,
+            leaving,
+            entry: None,
+            places: Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX),
+        }
     }
 
     /// Also takes peers' TLS connections and calls, for this entry and its frontend.
@@ -61,10 +68,14 @@ impl Porch {
     pub async fn serve(self: Arc<Self>, mesh: impl Peers) {
         let mut incoming = mesh.accept();
         while let Some(stream) = incoming.next().await {
-            let porch = Arc::clone(&self);
-            let under_way = self.leaving.under_way.clone();
-            under_way.spawn(porch.exchange(stream));
+            Arc::clone(&self).spawn(stream);
         }
+    }
+
+    /// Not inlined, so that the exchange is compiled in this crate.
+    #[inline(never)]
+    fn spawn(self: Arc<Self>, stream: Box<dyn PeerStream>) {
+        self.leaving.under_way.clone().spawn(self.exchange(stream));
     }
 
     async fn exchange(self: Arc<Self>, stream: Box<dyn PeerStream>) {
@@ -84,10 +95,16 @@ impl Porch {
             // A request that is already on its way gets a definite refusal, not a closed stream.
             tokio::time::sleep(CLOSE_AFTER).await;
         };
+        let ending = std::pin::pin!(async {
+            tokio::select! {
+                any = ceased => any,
+                () = closing => true,
+            }
+        });
         tokio::select! {
+            biased;
+            is_graceful = Woken::new(ending) => if !is_graceful { return },
             _ = connection.as_mut() => return,
-            any = ceased => if !any { return },
-            () = closing => {}
         }
         connection.as_mut().graceful_shutdown();
         if let Err(error) = connection.await {
@@ -121,7 +138,7 @@ impl Porch {
         let Some((instance, idle)) = headers::addressed(&mut parts.headers) else {
             return problem(&Refusal::definite(Code::Invalid, "a forwarded request must specify its instance"));
         };
-        let secure = parts.headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https");
+        let secure = parts.headers.get(headers::FORWARDED_PROTO).is_some_and(|proto| proto == "https");
         let scheme = if secure { Scheme::HTTPS } else { Scheme::HTTP };
         if let Err(rejected) =
             admission::authority(&parts).and_then(|host| admission::make_absolute(&mut parts, scheme, host))
@@ -132,8 +149,13 @@ impl Porch {
         let served = if self.leaving.is_closing() {
             Err(RunError::NotRunning)
         } else {
-            let request = Request::from_parts(parts, boxed(body));
-            local::serve(self.me, &*self.runtime, instance, request, idle.min(HttpPolicy::IDLE_TIMEOUT_MAX)).await
+            let trace = headers::trace(&mut parts.headers);
+            let request = Request::from_parts(
+                parts,
+                if hyper::body::Body::is_end_stream(&body) { Body::default() } else { boxed(body) },
+            );
+            local::serve(&self.me, &*self.runtime, instance, request, trace, idle.min(HttpPolicy::IDLE_TIMEOUT_MAX))
+                .await
         };
         served.unwrap_or_else(|error| {
             let Some(mut response) = local::declined(&error) else { return local::failure(&error) };

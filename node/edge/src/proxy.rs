@@ -1,14 +1,11 @@
 //! The client's address and scheme, as apps see them. Only a trusted proxy can report them.
 use std::net::{IpAddr, SocketAddr};
 
-use http::{
-    HeaderMap, HeaderName, HeaderValue,
-    uri::{Authority, Scheme},
-};
+use http::{HeaderMap, HeaderName, HeaderValue, uri::Scheme};
 use ipnet::IpNet;
 use serde::Deserialize;
 
-use crate::headers::{list, remove_if};
+use crate::headers::{FORWARDED_FOR, FORWARDED_PROTO, list, remove_if};
 
 /// Frameworks believe these, and every `X-Forwarded-*` header.
 const IDENTIFYING: [&str; 7] =
@@ -30,19 +27,39 @@ impl TryFrom<String> for TrustedProxy {
     }
 }
 
-/// Replaces the identifying headers with what the edge can vouch for, and returns the client's scheme.
+/// An address with its text.
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) address: IpAddr,
+    text: HeaderValue,
+}
+
+impl From<IpAddr> for Client {
+    fn from(address: IpAddr) -> Self {
+        let address = address.to_canonical();
+        Self { address, text: address.to_string().try_into().expect("an address is valid in a header") }
+    }
+}
+
+/// Replaces the identifying headers with what the edge can vouch for, and returns the client's address and scheme.
 ///
 /// A proxy's `Forwarded` and `X-Real-IP` are ignored, because common proxies pass on the client's own.
-pub(super) fn identify(headers: &mut HeaderMap, peer: IpAddr, host: &Authority, trusted: &[TrustedProxy]) -> Scheme {
+pub(super) fn identify(
+    headers: &mut HeaderMap,
+    peer: &Client,
+    host: &HeaderValue,
+    trusted: &[TrustedProxy],
+) -> (IpAddr, Scheme) {
     let is_trusted = |address: IpAddr| trusted.iter().any(|proxy| proxy.0.contains(&address));
-    let mut client = peer.to_canonical();
-    let secure = is_trusted(client)
-        && list(headers, "x-forwarded-proto").next_back().is_some_and(|proto| proto.eq_ignore_ascii_case("https"));
-    // Each proxy appends its peer, so the client is the last address that is not a trusted proxy.
-    for hop in list(headers, "x-forwarded-for").rev() {
-        match hop.parse().or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip())) {
-            Ok(address) if is_trusted(client) => client = IpAddr::to_canonical(&address),
-            Ok(_) | Err(_) => break,
+    let (mut client, mut secure) = (peer.clone(), false);
+    if is_trusted(peer.address) {
+        secure = list(headers, FORWARDED_PROTO).next_back().is_some_and(|proto| proto.eq_ignore_ascii_case("https"));
+        // Each proxy appends its peer, so the client is the last address that is not a trusted proxy.
+        for hop in list(headers, FORWARDED_FOR).rev() {
+            match hop.parse().or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip())) {
+                Ok(address) if is_trusted(client.address) => client = address.into(),
+                Ok(_) | Err(_) => break,
+            }
         }
     }
     remove_if(headers, |name| {
@@ -51,23 +68,15 @@ pub(super) fn identify(headers: &mut HeaderMap, peer: IpAddr, host: &Authority, 
         name.starts_with("x-forwarded") || IDENTIFYING.contains(&name)
     });
     let scheme = if secure { Scheme::HTTPS } else { Scheme::HTTP };
-    let text = |text: &str| HeaderValue::from_str(text).ok();
-    let client = text(&client.to_string());
     let proto =
         if secure { const { HeaderValue::from_static("https") } } else { const { HeaderValue::from_static("http") } };
     // Room for the trace and the instance too.
     headers.reserve(8);
-    for (name, value) in [
-        (const { HeaderName::from_static("x-forwarded-for") }, client.clone()),
-        (const { HeaderName::from_static("x-real-ip") }, client),
-        (const { HeaderName::from_static("x-forwarded-host") }, text(host.as_str())),
-        (const { HeaderName::from_static("x-forwarded-proto") }, Some(proto)),
-    ] {
-        if let Some(value) = value {
-            headers.insert(name, value);
-        }
-    }
-    scheme
+    headers.insert(FORWARDED_FOR, client.text.clone());
+    headers.insert(const { HeaderName::from_static("x-real-ip") }, client.text);
+    headers.insert(const { HeaderName::from_static("x-forwarded-host") }, host.clone());
+    headers.insert(FORWARDED_PROTO, proto);
+    (client.address, scheme)
 }
 
 #[cfg(test)]
@@ -91,7 +100,9 @@ mod tests {
             ];
             let mut headers: HeaderMap =
                 fields.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
-            let seen = identify(&mut headers, peer.parse().unwrap(), &Authority::from_static("a:8443"), &trusted);
+            let peer = peer.parse::<IpAddr>().unwrap().into();
+            let (address, seen) = identify(&mut headers, &peer, &HeaderValue::from_static("a:8443"), &trusted);
+            assert_eq!(address.to_string(), client);
             assert_eq!(
                 (headers["x-forwarded-for"].to_str().unwrap(), seen.as_str(), headers.len()),
                 (client, scheme, 4)

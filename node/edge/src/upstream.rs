@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -19,7 +20,7 @@ use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header, uri::Scheme};
 use hyper_util::{
     client::legacy::{
-        Client,
+        Client, Error,
         connect::{Connected, Connection},
     },
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -30,19 +31,18 @@ use tokio::{
 };
 
 use crate::{
-    PARSED_FIELDS_MAX, PeerStream,
+    PeerStream,
     body::{self, Body, Keeping},
     compress::{Accepted, Compressor},
+    keepalive::{Connect, Connections, Failure, POOLED_MAX},
     problem, websocket,
 };
 
 /// Requests and WebSockets in flight to one container. Further ones get 503.
 const REQUESTS_MAX: u32 = 2_048;
-/// Below the keep-alive time-out of common servers, which would otherwise close a connection as it is reused.
-const POOLED_MAX: Duration = Duration::from_millis(1_500);
 
 pub struct Upstream {
-    http1: Client<Connector, Body>,
+    http1: Connections,
     http2: Client<Connector, Body>,
     always_http2: bool,
     compressor: Compressor,
@@ -50,10 +50,8 @@ pub struct Upstream {
     is_draining: AtomicBool,
 }
 
-type Connecting = BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
-
 #[derive(Clone)]
-struct Connector(Arc<dyn Fn() -> Connecting + Send + Sync>);
+struct Connector(Connect);
 
 impl Connection for Box<dyn PeerStream> {
     fn connected(&self) -> Connected {
@@ -91,18 +89,20 @@ impl Upstream {
         always_http2: bool,
         is_pooled: bool,
     ) -> Self {
-        let connector =
-            Connector(Arc::new(move || connect().map_ok(|stream| Box::new(stream) as Box<dyn PeerStream>).boxed()));
+        let connect: Connect =
+            Arc::new(move || connect().map_ok(|stream| Box::new(stream) as Box<dyn PeerStream>).boxed());
+        Self::with_connect(connect, always_http2, is_pooled)
+    }
+
+    fn with_connect(connect: Connect, always_http2: bool, is_pooled: bool) -> Self {
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(POOLED_MAX);
         if !is_pooled {
             builder.pool_max_idle_per_host(0);
         }
-        builder.http1_max_headers(PARSED_FIELDS_MAX).http1_title_case_headers(true);
-        let http1 = builder.build(connector.clone());
-        let http2 = builder.http2_only(true).build(connector);
+        let http2 = builder.http2_only(true).build(Connector(connect.clone()));
         Self {
-            http1,
+            http1: Connections::new(connect, is_pooled),
             http2,
             always_http2,
             compressor: Compressor::new(),
@@ -128,7 +128,17 @@ impl Upstream {
         let _all = tokio::time::timeout(within, self.room.acquire_many(REQUESTS_MAX)).await;
     }
 
-    pub async fn serve(&self, mut request: Request<Body>) -> Result<Response<Body>, RunError> {
+    pub async fn serve(&self, request: Request<Body>) -> Result<Response<Body>, RunError> {
+        self.serving(request).await
+    }
+
+    /// The same as a boxed future, which is compiled in this crate.
+    #[inline(never)]
+    pub fn serving(&self, request: Request<Body>) -> BoxFuture<'_, Result<Response<Body>, RunError>> {
+        Box::pin(self.exchange(request))
+    }
+
+    async fn exchange(&self, mut request: Request<Body>) -> Result<Response<Body>, RunError> {
         if self.is_draining.load(Relaxed) {
             return Err(RunError::NotRunning);
         }
@@ -139,22 +149,19 @@ impl Upstream {
         let offer = websocket::take_offer(&mut request);
         let kind = request.headers().get(header::CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
         let is_grpc = kind.starts_with(b"application/grpc") && !kind.starts_with(b"application/grpc-web");
-        let client = if offer.is_none() && (is_grpc || self.always_http2) {
-            request.headers_mut().remove(header::HOST);
-            request.headers_mut().insert(header::TE, HeaderValue::from_static("trailers"));
-            &self.http2
-        } else {
-            &self.http1
-        };
         let accepted = Accepted::of(&request);
-        let mut uri = request.uri().clone().into_parts();
-        uri.scheme = Some(Scheme::HTTP);
-        *request.uri_mut() = Uri::from_parts(uri).map_err(|error| RunError::Malformed(error.to_string()))?;
         *request.version_mut() = Version::default();
-        let mut response = match activity.bound(client.request(request)).await.ok_or(RunError::Deadline)? {
+        let sent = if offer.is_none() && (is_grpc || self.always_http2) {
+            let response = self.http2.request(for_http2(request)?);
+            let failure = |error: Error| if error.is_connect() { Failure::Connect } else { Failure::Exchange };
+            activity.bound(response.map_err(failure)).await
+        } else {
+            activity.bound(pin!(self.http1.send(for_http1(request)))).await
+        };
+        let mut response = match sent.ok_or(RunError::Deadline)? {
             Ok(response) => response.map(body::boxed),
-            Err(error) if error.is_connect() => return Err(RunError::NotRunning),
-            Err(_) => {
+            Err(Failure::Connect) => return Err(RunError::NotRunning),
+            Err(Failure::Exchange) => {
                 let detail = "the app closed the connection or did not send a valid HTTP response; see its log";
                 return Ok(problem(&Refusal::indefinite(Code::InstanceFailed, detail)));
             }
@@ -167,4 +174,24 @@ impl Upstream {
         }
         Ok(response.map(|body| body::relay(Body::new(Keeping::new(body, in_flight)), activity)))
     }
+}
+
+fn for_http1(mut request: Request<Body>) -> Request<Body> {
+    let uri = std::mem::take(request.uri_mut()).into_parts();
+    if let Some(host) = uri.authority.filter(|_| !request.headers().contains_key(header::HOST))
+        && let Ok(host) = HeaderValue::from_str(host.as_str())
+    {
+        request.headers_mut().insert(header::HOST, host);
+    }
+    *request.uri_mut() = uri.path_and_query.map(Uri::from).unwrap_or_default();
+    request
+}
+
+fn for_http2(mut request: Request<Body>) -> Result<Request<Body>, RunError> {
+    request.headers_mut().remove(header::HOST);
+    request.headers_mut().insert(header::TE, HeaderValue::from_static("trailers"));
+    let mut uri = std::mem::take(request.uri_mut()).into_parts();
+    uri.scheme = Some(Scheme::HTTP);
+    *request.uri_mut() = Uri::from_parts(uri).map_err(|error| RunError::Malformed(error.to_string()))?;
+    Ok(request)
 }

@@ -36,12 +36,13 @@ struct Accepted;
 
 /// At the client's edge, before hop-by-hop headers are removed.
 pub(super) fn requested(parts: &mut Parts) -> Option<OnUpgrade> {
+    let upgrade = parts.extensions.remove()?;
     let lists = |name, token| headers::list(&parts.headers, name).any(|it| it.eq_ignore_ascii_case(token));
     let asks = parts.method == Method::GET
         && parts.version == Version::HTTP_11
-        && lists("upgrade", "websocket")
-        && lists("connection", "upgrade");
-    parts.extensions.remove().filter(|_| asks)
+        && lists(header::UPGRADE, "websocket")
+        && lists(header::CONNECTION, "upgrade");
+    asks.then_some(upgrade)
 }
 
 /// Marks one attempt's request, and returns what feeds its body.

@@ -43,14 +43,21 @@ impl Activator {
 
     /// Wakes a parked instance, and waits for it.
     pub(super) async fn enter(self: Arc<Self>) -> InUse {
+        let in_use = self.occupy();
+        in_use.0.awake().await;
+        in_use
+    }
+
+    /// The same without waiting.
+    pub(super) fn occupy(self: Arc<Self>) -> InUse {
         if lock(&self.meter).begin(self.node.clock().instant()) {
             tokio::spawn(self.clone().report_load());
         }
-        let in_use = InUse(self);
-        if in_use.0.is_parked() {
-            let _ = in_use.0.parked.subscribe().wait_for(|parked| !parked).await;
-        }
-        in_use
+        InUse(self)
+    }
+
+    pub(super) async fn awake(&self) {
+        let _ = self.parked.subscribe().wait_for(|parked| !parked).await;
     }
 
     pub(super) fn is_parked(&self) -> bool {

@@ -183,8 +183,10 @@ impl Runtime for Instances {
             let began = Instant::now();
             let activator = lock(&self.activators).get(&instance).cloned().ok_or(RunError::NotRunning)?;
             lock(&activator.vitals).request(began);
-            let in_use =
-                timeout_at(context.deadline.into(), activator.clone().enter()).await.or(Err(RunError::NotRunning))?;
+            let in_use = activator.clone().occupy();
+            if activator.is_parked() {
+                Box::pin(timeout_at(context.deadline.into(), activator.awake())).await.or(Err(RunError::NotRunning))?;
+            }
             let (exchange, request) = Exchange::begin(self.host.meters.of(instance.cell), request, began).await;
             let result = match self.running_by(instance, context.deadline).await {
                 Some(running) => running.serve(request, context).await,

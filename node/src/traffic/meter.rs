@@ -160,7 +160,7 @@ impl Meter {
 
     /// Waits until the bytes may pass, and counts them.
     pub(crate) async fn pass(&self, direction: Direction, bytes: usize) {
-        let was_delayed = self.paces[direction as usize].pass(bytes).await;
+        let was_delayed = self.is_limited(direction) && Box::pin(self.paces[direction as usize].pass(bytes)).await;
         self.count(direction, bytes, was_delayed);
     }
 

@@ -34,7 +34,9 @@ const SMALL_BYTES_MAX: u64 = 2 << 20;
 
 /// Compiled code of this daemon.
 pub(super) struct Code {
-    shared: Arc<Shared>,
+    /// For WASI 0.2, and then for 0.3 if that is enabled.
+    kinds: Vec<Arc<Shared>>,
+    compiled: AtomicU64,
     /// Each at most once at a time, however many instances want it. Entries without an instance are dropped by `prune`.
     ready: Mutex<BTreeMap<ContentHash, Arc<OnceCell<Handler>>>>,
     compiler: Compiler,
@@ -46,18 +48,23 @@ struct Shared {
     engine: Engine,
     linker: Linker<Guest>,
     cache: Cache,
-    compiled: AtomicU64,
 }
 
 impl Code {
     pub(super) fn open(config: &mut WasmConfig) -> Result<Self, OpenError> {
         let unusable = |error: wasmtime::Error| OpenError::Engine(format!("{error:#}"));
-        let engine = engine::fitting(config).map_err(unusable)?;
-        let linker = engine::linker(&engine).map_err(unusable)?;
-        let cache = Cache::open(&config.cache_dir, config.cache_bytes_max, &engine)
-            .map_err(|source| OpenError::Cache { path: config.cache_dir.clone(), source })?;
+        let engines = engine::fitting(config).map_err(unusable)?;
+        let kind = |engine: Engine| {
+            let linker = engine::linker(&engine).map_err(unusable)?;
+            let path =
+                if engine.get_concurrency_support() { config.cache_dir.join("0.3") } else { config.cache_dir.clone() };
+            let cache = Cache::open(&path, config.cache_bytes_max, &engine)
+                .map_err(|source| OpenError::Cache { path, source })?;
+            Ok(Arc::new(Shared { engine, linker, cache }))
+        };
         Ok(Self {
-            shared: Arc::new(Shared { engine, linker, cache, compiled: AtomicU64::new(0) }),
+            kinds: engines.into_iter().map(kind).collect::<Result<_, _>>()?,
+            compiled: AtomicU64::new(0),
             ready: Mutex::default(),
             compiler: config.compiler.clone(),
             compiling: [(); 2].map(|()| Semaphore::new(config.compile_threads)),
@@ -65,16 +72,16 @@ impl Code {
     }
 
     pub(super) fn erase(&self, content: ContentHash) -> std::io::Result<()> {
-        self.shared.cache.erase(content)
+        self.kinds.iter().try_for_each(|it| it.cache.erase(content))
     }
 
-    pub(super) fn engine(&self) -> &Engine {
-        &self.shared.engine
+    pub(super) fn engines(&self) -> impl Iterator<Item = &Engine> {
+        self.kinds.iter().map(|it| &it.engine)
     }
 
     /// How many components this daemon had to compile.
     pub(super) fn compiled(&self) -> u64 {
-        self.shared.compiled.load(Relaxed)
+        self.compiled.load(Relaxed)
     }
 
     /// The code of a component. Its bytes are read only if they were not compiled before.
@@ -94,21 +101,25 @@ impl Code {
     }
 
     async fn prepare(&self, content: ContentHash, size_bytes: u64, source: Source) -> Result<Handler, StartError> {
-        let shared = self.shared.clone();
-        if let Some(ready) = try_blocking(move || shared.load(content)).await? {
-            return Ok(ready);
+        for shared in self.kinds.clone() {
+            if let Some(ready) = try_blocking(move || shared.load(content)).await? {
+                return Ok(ready);
+            }
         }
         let _turn = self.compiling[usize::from(size_bytes > SMALL_BYTES_MAX)]
             .acquire()
             .await
             .expect("this semaphore is never closed");
-        let wasi_0_3 = self.engine().get_concurrency_support();
-        let component = try_blocking(move || read(content, source, wasi_0_3)).await?;
-        self.shared.compiled.fetch_add(1, Relaxed);
+        let (component, needs) = try_blocking(move || read(content, source)).await?;
+        let Some(shared) = self.kinds.get(usize::from(needs.wasi_0_3)).cloned() else {
+            let why =
+                "it uses WASI 0.3, which this hoster has not enabled (wasi_0_3 = true under [wasm] in bocage.toml)";
+            return Err(StartError::Mismatch(why.into()));
+        };
+        self.compiled.fetch_add(1, Relaxed);
         let began = Instant::now();
-        let code = self.compiler.compile(self.engine(), component).await?;
+        let code = self.compiler.compile(&shared.engine, component).await?;
         tracing::info!(%content, took_ms = began.elapsed().as_millis(), "compiled");
-        let shared = self.shared.clone();
         try_blocking(move || shared.keep(content, &code)).await
     }
 
@@ -136,7 +147,7 @@ impl Shared {
 }
 
 /// The bytes of a component, if they are what they should be.
-fn read(content: ContentHash, source: Source, wasi_0_3: bool) -> Result<Bytes, StartError> {
+fn read(content: ContentHash, source: Source) -> Result<(Bytes, imports::Needs), StartError> {
     let bytes = match source {
         Source::Bytes(bytes) => bytes,
         Source::Path(path) => Bytes::from(std::fs::read(&path).map_err(|error| StartError::Bytes(error.to_string()))?),
@@ -145,11 +156,7 @@ fn read(content: ContentHash, source: Source, wasi_0_3: bool) -> Result<Bytes, S
     if ContentHash::of(&bytes) != content {
         return Err(StartError::Bytes(format!("stored content does not match hash {content}")));
     }
-    if imports::check(&bytes)?.wasi_0_3 && !wasi_0_3 {
-        let why = "it uses WASI 0.3, which this hoster has not enabled (wasi_0_3 = true under [wasm] in bocage.toml)";
-        return Err(StartError::Mismatch(why.into()));
-    }
-    Ok(bytes)
+    imports::check(&bytes).map(|needs| (bytes, needs))
 }
 
 fn mismatch(error: &wasmtime::Error) -> StartError {

@@ -25,10 +25,13 @@ const STACK_BYTES: usize = 1 << 20;
 /// The fewest request slots that a node starts with.
 pub(super) const SLOTS_MIN: usize = 4;
 
-/// Lowers `bounds` until the pool fits. Each slot reserves 4 GiB of address space, and a small ARM board has 512.
-pub(super) fn fitting(bounds: &mut WasmConfig) -> wasmtime::Result<Engine> {
+/// An engine for WASI 0.2, and one for 0.3 if that is enabled: its concurrency would slow every other component.
+///
+/// Lowers `bounds` until the pools fit. Each slot reserves 4 GiB of address space, and a small ARM board has 512.
+pub(super) fn fitting(bounds: &mut WasmConfig) -> wasmtime::Result<Vec<Engine>> {
     loop {
-        match engine(bounds) {
+        let kinds = [false].into_iter().chain(bounds.wasi_0_3.then_some(true));
+        match kinds.map(|wasi_0_3| engine(&WasmConfig { wasi_0_3, ..bounds.clone() })).collect() {
             Err(error) if bounds.requests_max / 2 >= SLOTS_MIN => {
                 bounds.requests_max /= 2;
                 bounds.requests_per_instance_max = bounds.requests_per_instance_max.div_ceil(2);

@@ -139,8 +139,8 @@ impl WasmRuntime {
         roots: Option<rustls::RootCertStore>,
     ) -> Result<Self, OpenError> {
         let code = Code::open(&mut config)?;
-        let engine = code.engine().weak();
-        let tick = move || engine.upgrade().iter().for_each(wasmtime::Engine::increment_epoch);
+        let engines: Vec<_> = code.engines().map(wasmtime::Engine::weak).collect();
+        let tick = move || engines.iter().filter_map(wasmtime::EngineWeak::upgrade).for_each(|it| it.increment_epoch());
         Ok(Self {
             ticker: Ticker::new(tick).map_err(OpenError::Thread)?,
             code,
@@ -227,6 +227,9 @@ impl WasmRuntime {
         let session = Session::new(app.clone(), context.session);
         let rested = session.rested();
         let request = request.map(|body| {
+            if body.is_end_stream() {
+                return wasmtime_wasi_http::WasiBody::default();
+            }
             body.map_err(|error| wasmtime_wasi_http::Error::InternalError(Some(error.to_string()))).boxed_unsync()
         });
         let mut answer = self.admit(&app, session, activity).await?.start(&self.scheduler, request).await?;
@@ -329,7 +332,7 @@ impl Runtime for WasmRuntime {
     ) -> BoxFuture<'_, Result<http::Response<runtime::Body>, RunError>> {
         Box::pin(async move {
             let response = self.handle(instance, request, context).await?;
-            Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()))
+            Ok(response.map(GuestBody::settled))
         })
     }
 

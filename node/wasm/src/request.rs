@@ -1,4 +1,4 @@
-//! One request: a fresh instance, in a task of its own.
+//! One request: a fresh instance, which the scheduler runs.
 //!
 //! The guest runs until it returns or reaches a limit, whatever its client does. Stopping it at a hang-up would cut it
 //! off between two writes, and lose the work that it does after responding.
@@ -10,12 +10,12 @@ use std::{
     time::Duration,
 };
 
-use bocage_node_core::runtime::{Activity, RunError};
+use bocage_node_core::runtime::{self, Activity, RunError};
 use bytes::Bytes;
-use futures::channel::oneshot;
+use futures::{FutureExt as _, StreamExt as _, channel::oneshot, stream};
 use http::{Request, Response};
 use http_body::{Body, Frame, SizeHint};
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, BodyStream, Full, StreamBody};
 use wasmtime::Store;
 use wasmtime_wasi_http::WasiBody;
 
@@ -63,8 +63,7 @@ impl Run {
         request: Request<WasiBody>,
     ) -> Result<Response<GuestBody>, RunError> {
         let (caller, head) = oneshot::channel();
-        scheduler.spawn(Box::pin(self.supervise(request, caller)));
-        head.await.unwrap_or(Err(RunError::NoAnswer))
+        scheduler.host(Box::pin(self.supervise(request, caller)), head).await.unwrap_or(Err(RunError::NoAnswer))
     }
 
     async fn supervise(
@@ -115,6 +114,26 @@ impl Run {
         drop(self);
         if let (Some(caller), Err(error)) = (caller, ended) {
             let _hung_up = caller.send(Err(error));
+        }
+    }
+}
+
+impl GuestBody {
+    /// If the guest has finished after one write, as most do, the result has a known length and nothing left to watch.
+    pub(super) fn settled(mut self) -> runtime::Body {
+        if !matches!(self.outcome.get(), Some(Ok(()))) {
+            return self.map_err(Into::into).boxed_unsync();
+        }
+        let first = self.frame().now_or_never();
+        let has_data = matches!(&first, Some(Some(Ok(frame))) if frame.is_data());
+        match (first, has_data.then(|| self.frame().now_or_never()).flatten()) {
+            (Some(Some(Ok(frame))), Some(None)) => {
+                Full::new(frame.into_data().unwrap_or_default()).map_err(|never| match never {}).boxed_unsync()
+            }
+            (first, second) => {
+                let read = stream::iter(first.flatten().into_iter().chain(second.flatten()));
+                StreamBody::new(read.chain(BodyStream::new(self))).map_err(Into::into).boxed_unsync()
+            }
         }
     }
 }

@@ -6,7 +6,7 @@ use bocage_site::{AcceptEncoding, Encoding};
 use bytes::Bytes;
 use flate2::write::GzEncoder;
 use futures::{FutureExt as _, stream};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -24,6 +24,8 @@ const LEVEL: u32 = 3;
 /// With one of these, the bytes are already encoded, or must arrive as they are.
 const EXACT: [&str; 7] =
     ["content-encoding", "content-range", "content-digest", "repr-digest", "digest", "content-md5", "signature"];
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 #[derive(Clone)]
 pub(super) struct Compressor(Arc<Semaphore>);
@@ -46,17 +48,18 @@ enum Content {
 impl Accepted {
     pub(super) fn of<B>(request: &Request<B>) -> Self {
         let headers = request.headers();
-        let accept = AcceptEncoding::parse(items(headers, "accept-encoding"));
+        let accept = AcceptEncoding::parse(items(headers, header::ACCEPT_ENCODING));
         let weight = accept.weight(Some(Encoding::Gzip));
         // BREACH guesses a secret from the sizes of responses that another site makes the browser request.
-        let is_foreign =
-            lists(headers, "sec-fetch-site", "cross-site") || lists(headers, "sec-fetch-site", "same-site");
-        let wants_exact = request.method() == Method::HEAD
-            || headers.contains_key(header::RANGE)
-            || lists(headers, "cache-control", "no-transform")
-            || (is_foreign && headers.contains_key(header::COOKIE));
+        let is_foreign = || lists(headers, FETCH_SITE, "cross-site") || lists(headers, FETCH_SITE, "same-site");
+        let wants_exact = || {
+            request.method() == Method::HEAD
+                || headers.contains_key(header::RANGE)
+                || lists(headers, header::CACHE_CONTROL, "no-transform")
+                || (headers.contains_key(header::COOKIE) && is_foreign())
+        };
         Self {
-            gzip: weight > 0.0 && weight >= accept.weight(None) && !wants_exact,
+            gzip: weight > 0.0 && weight >= accept.weight(None) && !wants_exact(),
             has_authorization: headers.contains_key(header::AUTHORIZATION),
             cached: headers.get(header::IF_NONE_MATCH).cloned(),
         }
@@ -104,7 +107,7 @@ impl Compressor {
 }
 
 fn content(headers: &HeaderMap) -> Option<Content> {
-    let kind = items(headers, "content-type").next()?.split(';').next()?.trim().to_ascii_lowercase();
+    let kind = items(headers, header::CONTENT_TYPE).next()?.split(';').next()?.trim().to_ascii_lowercase();
     match kind.split_once('/')? {
         (_, name) if name == "event-stream" || name.starts_with("grpc") || name.starts_with("connect+") => None,
         (_, "html" | "xhtml+xml" | "css" | "javascript" | "x-javascript" | "svg+xml" | "wasm" | "otf" | "ttf") => {
@@ -117,12 +120,12 @@ fn content(headers: &HeaderMap) -> Option<Content> {
 
 fn may_transform(status: StatusCode, headers: &HeaderMap) -> bool {
     !matches!(status.as_u16(), ..200 | 204..=206)
-        && !items(headers, "content-length").flat_map(str::parse::<u64>).any(|length| length < BODY_BYTES_MIN)
-        && !EXACT.iter().any(|name| headers.contains_key(*name))
-        && !lists(headers, "cache-control", "no-transform")
-        && !lists(headers, "x-accel-buffering", "no")
+        && !items(headers, header::CONTENT_LENGTH).flat_map(str::parse::<u64>).any(|length| length < BODY_BYTES_MIN)
+        && !headers.keys().any(|name| EXACT.contains(&name.as_str()))
+        && !lists(headers, header::CACHE_CONTROL, "no-transform")
+        && !lists(headers, BUFFERING, "no")
         // A download keeps its progress bar, and can be resumed.
-        && !items(headers, "content-disposition").any(|it| it.starts_with("attachment"))
+        && !items(headers, header::CONTENT_DISPOSITION).any(|it| it.starts_with("attachment"))
 }
 
 /// `None` unless the response has a strong tag.
@@ -132,16 +135,16 @@ fn weakened(headers: &HeaderMap) -> Option<HeaderValue> {
 }
 
 fn vary(headers: &mut HeaderMap) {
-    if !lists(headers, "vary", "accept-encoding") && !lists(headers, "vary", "*") {
+    if !lists(headers, header::VARY, "accept-encoding") && !lists(headers, header::VARY, "*") {
         headers.append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
     }
 }
 
-fn items<'a>(headers: &'a HeaderMap, name: &'static str) -> impl Iterator<Item = &'a str> {
+fn items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     headers.get_all(name).iter().flat_map(HeaderValue::to_str).flat_map(|line| line.split(',')).map(str::trim)
 }
 
-fn lists(headers: &HeaderMap, name: &'static str, item: &str) -> bool {
+fn lists(headers: &HeaderMap, name: HeaderName, item: &str) -> bool {
     items(headers, name).any(|it| it.eq_ignore_ascii_case(item))
 }
 

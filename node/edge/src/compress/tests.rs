@@ -24,7 +24,11 @@ fn page(status: u16, lines: &'static str, body: Body) -> Response<Body> {
 
 fn summary(response: &Response<Body>) -> String {
     let names = ["content-encoding", "vary", "etag", "content-length", "accept-ranges"];
-    names.into_iter().flat_map(|name| items(response.headers(), name)).collect::<Vec<_>>().join(" ")
+    names
+        .into_iter()
+        .flat_map(|name| items(response.headers(), HeaderName::from_static(name)))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]

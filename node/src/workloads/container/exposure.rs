@@ -82,7 +82,7 @@ impl Exposure {
     pub(super) fn serve(&self, mut request: Request<Body>) -> Served<'_> {
         let refusal = match routes::apply(&self.routes, &self.zone, &mut request) {
             Ok(route) => match route.map(target_of).as_ref().or(self.ingress.as_ref()) {
-                Some(target) => return Box::pin(self.upstreams[target].serve(request)),
+                Some(target) => return self.upstreams[target].serving(request),
                 None if self.routes.is_empty() => Refusal::definite(Code::NotFound, "this app has no public port"),
                 None => Refusal::definite(Code::NotFound, "this app has no route for that hostname and path"),
             },

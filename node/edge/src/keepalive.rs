@@ -1,0 +1,230 @@
+//! HTTP/1.1 connections to one container's port.
+//!
+//! The request's own task drives its connection, so a response that arrives whole involves no other task.
+
+use std::{
+    future::poll_fn,
+    io,
+    pin::{Pin, pin},
+    sync::{Arc, Mutex, Weak},
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use bocage_task::lock;
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use hyper::{body::Incoming, client::conn::http1};
+use hyper_util::rt::TokioIo;
+use tokio::time::{Instant, sleep};
+
+use crate::{Body, PARSED_FIELDS_MAX, PeerStream, woken::Woken};
+
+/// Below the keep-alive time-out of common servers, which would otherwise close a connection as it is reused.
+pub(super) const POOLED_MAX: Duration = Duration::from_millis(1_500);
+
+pub(super) type Connect = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> + Send + Sync>;
+
+pub(super) struct Connections {
+    connect: Connect,
+    /// `None`: each request opens a connection.
+    idle: Option<Arc<Mutex<Idle>>>,
+}
+
+#[derive(Default)]
+struct Idle {
+    /// With the time of their last response, oldest first.
+    connections: Vec<(Connection, Instant)>,
+    is_swept: bool,
+}
+
+struct Connection {
+    sender: http1::SendRequest<Body>,
+    /// `None` once it has closed or was upgraded.
+    driver: Option<Woken<BoxFuture<'static, ()>>>,
+}
+
+pub(super) enum Failure {
+    /// The app has not seen the request.
+    Connect,
+    Exchange,
+}
+
+impl Connections {
+    pub(super) fn new(connect: Connect, is_pooled: bool) -> Self {
+        Self { connect, idle: is_pooled.then(Arc::default) }
+    }
+
+    /// The request must have its target in origin form.
+    pub(super) async fn send(&self, mut request: Request<Body>) -> Result<Response<Incoming>, Failure> {
+        loop {
+            let (mut connection, is_reused) = match self.take() {
+                Some(connection) => (connection, true),
+                None => (Box::pin(self.open()).await.ok_or(Failure::Connect)?, false),
+            };
+            let sent = {
+                // Only the driver completes it, so it needs no waker.
+                let mut response = pin!(connection.sender.try_send_request(request));
+                poll_fn(|cx| {
+                    connection.drive(cx);
+                    response.as_mut().poll(&mut Context::from_waker(if connection.driver.is_some() {
+                        Waker::noop()
+                    } else {
+                        cx.waker()
+                    }))
+                })
+                .await
+            };
+            match sent {
+                Ok(response) => {
+                    self.finish(connection);
+                    return Ok(response);
+                }
+                // The app closed an idle connection before the request was written.
+                Err(mut error) => request = error.take_message().filter(|_| is_reused).ok_or(Failure::Exchange)?,
+            }
+        }
+    }
+
+    async fn open(&self) -> Option<Connection> {
+        let stream = TokioIo::new((self.connect)().await.ok()?);
+        let handshake = http1::Builder::new().max_headers(PARSED_FIELDS_MAX).title_case_headers(true).handshake(stream);
+        let (sender, connection) = handshake.await.ok()?;
+        let driver = async {
+            if let Err(error) = connection.with_upgrades().await {
+                tracing::trace!(%error, "a connection to a container failed");
+            }
+        };
+        Some(Connection { sender, driver: Some(Woken::new(Box::pin(driver))) })
+    }
+
+    fn take(&self) -> Option<Connection> {
+        loop {
+            let (mut connection, since) = lock(self.idle.as_ref()?).connections.pop()?;
+            connection.drive(&mut Context::from_waker(Waker::noop()));
+            if connection.is_idle() && since.elapsed() < POOLED_MAX {
+                return Some(connection);
+            }
+        }
+    }
+
+    /// A connection whose bodies are still under way goes on in a task of its own.
+    fn finish(&self, mut connection: Connection) {
+        if connection.is_idle() {
+            return keep(self.idle.as_ref(), connection);
+        }
+        if connection.driver.is_some() {
+            let idle = self.idle.as_ref().map(Arc::downgrade).unwrap_or_default();
+            tokio::spawn(async move {
+                poll_fn(|cx| {
+                    connection.drive(cx);
+                    if connection.is_idle() || connection.driver.is_none() { Poll::Ready(()) } else { Poll::Pending }
+                })
+                .await;
+                keep(idle.upgrade().as_ref(), connection);
+            });
+        }
+    }
+}
+
+impl Connection {
+    fn drive(&mut self, cx: &mut Context<'_>) {
+        if self.driver.as_mut().is_some_and(|driver| Pin::new(driver).poll(cx).is_ready()) {
+            self.driver = None;
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.driver.is_some() && self.sender.is_ready()
+    }
+}
+
+fn keep(idle: Option<&Arc<Mutex<Idle>>>, connection: Connection) {
+    let Some((shared, driver)) = idle.zip(connection.driver.as_ref()) else { return };
+    driver.detach();
+    let mut idle = lock(shared);
+    idle.connections.push((connection, Instant::now()));
+    if !std::mem::replace(&mut idle.is_swept, true) {
+        tokio::spawn(sweep(Arc::downgrade(shared)));
+    }
+}
+
+/// Closes expired connections, until none is left.
+async fn sweep(idle: Weak<Mutex<Idle>>) {
+    loop {
+        sleep(POOLED_MAX / 2).await;
+        let Some(idle) = idle.upgrade() else { return };
+        let mut idle = lock(&idle);
+        idle.connections.retain(|(_, since)| since.elapsed() < POOLED_MAX);
+        idle.is_swept = !idle.connections.is_empty();
+        if !idle.is_swept {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt as _;
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream},
+        sync::mpsc,
+    };
+
+    use super::*;
+
+    const WHOLE: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
+
+    /// The app's ends of the connections come out of the receiver.
+    fn pool(is_pooled: bool) -> (Connections, mpsc::UnboundedReceiver<DuplexStream>) {
+        let (accept, accepted) = mpsc::unbounded_channel();
+        let connect: Connect = Arc::new(move || {
+            let (ours, theirs) = tokio::io::duplex(4_096);
+            let result = accept.send(theirs).map(|()| Box::new(ours) as _).map_err(io::Error::other);
+            Box::pin(std::future::ready(result))
+        });
+        (Connections::new(connect, is_pooled), accepted)
+    }
+
+    async fn ask(pool: &Connections) -> Result<Incoming, Failure> {
+        pool.send(Request::new(Body::default())).await.map(Response::into_body)
+    }
+
+    async fn answer(mut app: DuplexStream, response: &[u8]) -> DuplexStream {
+        assert!(app.read(&mut [0; 100]).await.unwrap() > 0);
+        app.write_all(response).await.unwrap();
+        app
+    }
+
+    #[tokio::test]
+    async fn a_connection_is_reused_after_a_whole_or_a_late_body_and_then_expires() {
+        let (pool, mut accepted) = pool(true);
+        let (first, app) = tokio::join!(ask(&pool), async { answer(accepted.recv().await.unwrap(), WHOLE).await });
+        let (second, mut app) = tokio::join!(ask(&pool), answer(app, &WHOLE[..WHOLE.len() - 1]));
+        app.write_all(b"k").await.unwrap();
+        for body in [first, second] {
+            assert_eq!(body.ok().unwrap().collect().await.unwrap().to_bytes(), "ok");
+        }
+        let (third, mut app) = tokio::join!(ask(&pool), answer(app, WHOLE));
+        assert!(third.is_ok() && accepted.is_empty());
+        assert_eq!(app.read(&mut [0; 1]).await.unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_the_app_has_closed_or_that_is_not_pooled_is_replaced() {
+        for is_pooled in [true, false] {
+            let (pool, mut accepted) = pool(is_pooled);
+            let mut open = Vec::new();
+            for _ in 0..2 {
+                let (body, app) =
+                    tokio::join!(ask(&pool), async { answer(accepted.recv().await.unwrap(), WHOLE).await });
+                assert_eq!(body.ok().unwrap().collect().await.unwrap().to_bytes(), "ok");
+                open.extend((!is_pooled).then_some(app));
+            }
+            let (lost, ()) =
+                tokio::join!(ask(&pool), async { drop(answer(accepted.recv().await.unwrap(), b"").await) });
+            drop(accepted);
+            assert!(matches!((lost, ask(&pool).await), (Err(Failure::Exchange), Err(Failure::Connect))));
+        }
+    }
+}
