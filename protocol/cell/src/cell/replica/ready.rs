@@ -197,7 +197,11 @@ impl Replica {
     /// Whether a voter that has all entries lacks nothing of their commit but data.
     fn can_wait(&self, message: &Message) -> bool {
         let raft = &self.raw.raft;
-        let votes = |state: &State| state.members().any(|member| member.votes && member.replica.0 == message.to);
+        // An instance reads from its node's replica, and waits there for the commits that it has seen.
+        let has_instance = |state: &State, node| state.leases().any(|it| it.node == node);
+        let votes = |state: &State| {
+            state.members().any(|it| it.votes && it.replica.0 == message.to && !has_instance(state, it.node))
+        };
         // What is agreed and not durable here yet may be anything.
         let knows = |state: &&State| state.applied() >= message.commit;
         self.state.as_ref().filter(knows).is_some_and(votes)

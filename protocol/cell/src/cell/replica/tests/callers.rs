@@ -55,6 +55,19 @@ fn followers_apply_what_changes_the_cell_at_once_and_mere_data_within_a_heartbea
 }
 
 #[test]
+fn a_follower_with_an_instance_applies_data_at_once() {
+    let mut world = World::new(2, 3, 0, Knobs { runs_everywhere: true, ..Knobs::default() });
+    world.run(Duration::from_millis(1_300));
+    let leader = world.leading();
+    for seq in 1..=5 {
+        let (command, before) = (world.write(seq, vec![fixture::set(STORE, COUNTER, "5")]), world.applied(leader));
+        world.propose(leader, command, Duration::from_secs(1));
+        world.run(Duration::from_millis(20));
+        assert!((0..3).all(|site| world.applied(site) > before), "write {seq}");
+    }
+}
+
+#[test]
 fn a_command_that_some_members_could_not_read_is_refused_and_not_logged() {
     let (mut world, leader) = led();
     let (host, state) = (&world.sites[leader].host, world.state(leader));

@@ -60,6 +60,8 @@ pub(super) struct Knobs {
     pub(super) rests: bool,
     /// The rules that the cell is founded on, if not the first.
     pub(super) rules: Option<u32>,
+    /// Each voter has an instance.
+    pub(super) runs_everywhere: bool,
 }
 
 impl Default for Knobs {
@@ -76,6 +78,7 @@ impl Default for Knobs {
             recoverers: Recoverers::default(),
             rests: false,
             rules: None,
+            runs_everywhere: false,
         }
     }
 }
@@ -228,6 +231,11 @@ impl World {
         founding.release.policy.away = knobs.away.iter().map(|law| fixture::law(law)).collect();
         founding.release.policy.recovery = knobs.recoverers.clone();
         founding.release.policy.converging = knobs.converging.iter().map(|store| (*store).to_owned()).collect();
+        if knobs.runs_everywhere {
+            let policy = &mut founding.release.policy;
+            (policy.scale.min, policy.scale.max) = (3, 3);
+            founding.instances.clone_from(&founding.voters);
+        }
         let mut genesis = founding.genesis();
         if !knobs.converging.is_empty() {
             genesis.rules = RULES_OF_CONVERGING;
