@@ -90,19 +90,30 @@ pub(super) fn seal(
     out: &mut Vec<u8>,
 ) -> Check {
     let start = out.len();
-    let len = u32::try_from(payload.len()).expect("a payload is shorter than SEGMENT_BYTES_MAX");
-    out.reserve(index(frame_bytes(payload.len())));
-    out.extend_from_slice(&MAGIC);
-    out.extend_from_slice(&len.to_le_bytes());
-    out.extend_from_slice(&header.seq.to_le_bytes());
-    out.extend_from_slice(&header.synced.to_le_bytes());
-    out.extend_from_slice(&header.life.to_le_bytes());
-    out.extend_from_slice(&header.previous.0);
-    out.extend_from_slice(&payload_check(key, payload));
-    let check = header_check(key, segment, offset, &out[start..]);
-    out.extend_from_slice(&check.0);
+    out.resize(start + index(HEADER_BYTES), 0);
     out.extend_from_slice(payload);
-    out.resize(start + index(frame_bytes(payload.len())), 0);
+    seal_in_place(key, segment, offset, header, start, out)
+}
+
+/// Makes a frame of `out[start..]`, which is room for the header and then the payload. It will be written at `offset`.
+pub(super) fn seal_in_place(
+    key: Key,
+    segment: SegmentId,
+    offset: u64,
+    header: Header,
+    start: usize,
+    out: &mut Vec<u8>,
+) -> Check {
+    let (fields, payload) = out[start..].split_at_mut(index(HEADER_BYTES));
+    let len = u32::try_from(payload.len()).expect("a payload is shorter than SEGMENT_BYTES_MAX");
+    fields[..4].copy_from_slice(&MAGIC);
+    fields[4..8].copy_from_slice(&len.to_le_bytes());
+    fields[8..32].copy_from_slice([header.seq, header.synced, header.life].map(u64::to_le_bytes).as_flattened());
+    fields[32..40].copy_from_slice(&header.previous.0);
+    fields[40..56].copy_from_slice(&payload_check(key, payload));
+    let check = header_check(key, segment, offset, &fields[..56]);
+    fields[56..].copy_from_slice(&check.0);
+    out.resize(start + index(frame_bytes(len as usize)), 0);
     check
 }
 

@@ -4,8 +4,8 @@ use bocage_base::codec;
 use super::{
     frame::{self, Check, Header, Key},
     io::SegmentId,
-    record::{Payload, Recent, Record},
-    segment::FRAMES_AT,
+    record::{Payload, Recent, Record, op_bytes},
+    segment::{FRAMES_AT, index},
     usage::{Place, Spot},
 };
 
@@ -48,16 +48,20 @@ impl Head {
     ) -> Result<(Place, Vec<Record>), (NoRoom, Vec<Record>)> {
         let seq = self.seq + 1;
         let payload = Payload { before: self.recent.before(), records };
-        let bytes = codec::encode(&payload);
-        let records = payload.records;
-        let len = frame::frame_bytes(bytes.len());
-        let room = NoRoom { segment_bytes: FRAMES_AT + len };
-        let Some(end) = &mut self.at else { return Err((room, records)) };
-        if end.offset + len > end.size {
-            return Err((room, records));
-        }
+        let (start, header_bytes) = (out.len(), index(frame::HEADER_BYTES));
+        // Encoded in place and with room for the frames that follow, because a snapshot is too large to copy.
+        let least: u64 = payload.records.iter().map(|it| if let Record::Op(op) = it { op_bytes(op) } else { 0 }).sum();
+        out.reserve(index(least + least / 8) + 3 * header_bytes);
+        out.resize(start + header_bytes, 0);
+        codec::encode_onto(out, &payload, &mut ());
+        let (records, len) = (payload.records, frame::frame_bytes(out.len() - start - header_bytes));
+        let Some(end) = self.at.as_mut().filter(|end| end.offset + len <= end.size) else {
+            out.truncate(start);
+            out.shrink_to_fit();
+            return Err((NoRoom { segment_bytes: FRAMES_AT + len }, records));
+        };
         let header = Header { seq, synced: self.synced, life: self.life, previous: self.previous };
-        self.previous = frame::seal(self.key, end.segment, end.offset, header, &bytes, out);
+        self.previous = frame::seal_in_place(self.key, end.segment, end.offset, header, start, out);
         self.recent.note(len, &records);
         self.seq = seq;
         let place = Place { spot: Spot { segment: end.segment, offset: end.offset }, len };
