@@ -107,7 +107,8 @@ impl Sweep<'_> {
             return Ok(false);
         }
         let mut candidates = Vec::new();
-        for pack in shared.packs.list(self.owner)? {
+        for number in shared.packs.numbers(self.owner)? {
+            let pack = PackId { owner: self.owner, number };
             candidates.extend(
                 self.store.survivors(pack, &self.marks, self.is_exact)?.map(|live| (batch::size_bytes(&live), pack)),
             );
@@ -144,11 +145,17 @@ impl Sweep<'_> {
 impl Store {
     /// The pack's live chunks, if it is worth compacting.
     pub(super) fn survivors(&self, pack: PackId, marks: &Marks, is_exact: bool) -> Result<Option<Vec<Chunk>>> {
-        let (bytes, mut live) = self.0.packs.contents(pack)?;
         let pins = self.0.collector.active_pins(pack.owner);
-        live.retain(|chunk| marks.contains(chunk) || pins.iter().any(|pins| lock(pins).contains(chunk)));
-        let garbage = bytes.saturating_sub(batch::size_bytes(&live) as u64);
-        Ok((live.is_empty() || (is_exact && garbage > 0) || garbage * 100 >= bytes * GARBAGE_PERCENT_MIN)
-            .then_some(live))
+        let judge = |(bytes, mut live): (u64, Vec<Chunk>)| {
+            live.retain(|chunk| marks.contains(chunk) || pins.iter().any(|pins| lock(pins).contains(chunk)));
+            let garbage = bytes.saturating_sub(batch::size_bytes(&live) as u64);
+            (live.is_empty() || (is_exact && garbage > 0) || garbage * 100 >= bytes * GARBAGE_PERCENT_MIN)
+                .then_some(live)
+        };
+        // Most packs have too little garbage, which their lists show without a lookup of each chunk.
+        if !is_exact && judge(self.0.packs.listed(pack)?).is_none() {
+            return Ok(None);
+        }
+        Ok(judge(self.0.packs.contents(pack)?))
     }
 }

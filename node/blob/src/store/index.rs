@@ -73,28 +73,33 @@ impl Index {
         self.table(CHUNKS).map(Snapshot)
     }
 
-    /// The packs of one owner or of all, with their sizes.
-    pub(super) fn packs(&self, owner: Option<Owner>) -> Result<Vec<(PackId, u64)>> {
+    /// What `keep` makes of each pack and its size, for one owner or for all.
+    pub(super) fn packs<T>(
+        &self,
+        owner: Option<Owner>,
+        mut keep: impl FnMut(PackId, u64) -> Option<T>,
+    ) -> Result<Vec<T>> {
         let first = pack_key(PackId { owner: owner.unwrap_or(Owner([0; 32])), number: 0 });
         let last = pack_key(PackId { owner: owner.unwrap_or(Owner([0xff; 32])), number: u64::MAX });
         let (table, mut packs) = (self.table(PACKS)?, Vec::new());
         for entry in table.range(first.as_slice()..=last.as_slice()).map_err(Error::index)? {
             let (key, value) = entry.map_err(Error::index)?;
             let key = &mut key.value();
-            packs.push((PackId { owner: Owner(take(key)?), number: number(key)? }, number(&mut value.value())?));
+            packs.extend(keep(PackId { owner: Owner(take(key)?), number: number(key)? }, number(&mut value.value())?));
         }
         Ok(packs)
     }
 
+    /// The pack's size and chunks, without a lookup of each. Some may have moved to another pack.
+    pub(super) fn listed(&self, pack: PackId) -> Result<(u64, Vec<Chunk>)> {
+        Ok(listed(&self.table(PACKS)?, pack)?.unwrap_or_default())
+    }
+
     /// Omits the chunks that were forgotten or have moved to another pack.
     pub(super) fn contents(&self, pack: PackId) -> Result<Contents> {
-        let (table, snapshot) = (self.table(PACKS)?, self.snapshot()?);
-        let Some(value) = table.get(pack_key(pack).as_slice()).map_err(Error::index)? else {
-            return Ok(Contents::default());
-        };
-        let mut value = value.value();
-        let mut contents = Contents { bytes: number(&mut value)?, chunks: Vec::new() };
-        for chunk in Chunk::decode_list(value)? {
+        let ((bytes, listed), snapshot) = (self.listed(pack)?, self.snapshot()?);
+        let mut contents = Contents { bytes, chunks: Vec::new() };
+        for chunk in listed {
             let here = snapshot.locate(pack.owner, &chunk)?.filter(|location| location.pack == pack);
             contents.chunks.extend(here.map(|location| (chunk, location.offset)));
         }
@@ -115,8 +120,19 @@ impl Index {
         })
     }
 
+    /// Also shortens the pack's list to the chunks that are still read from it.
     pub(super) fn forget(&self, pack: PackId, lost: &[(Chunk, u64)]) -> Result<()> {
-        self.change(|chunks, _| remove_chunks(chunks, pack, lost))
+        self.change(|chunks, packs| {
+            remove_chunks(chunks, pack, lost)?;
+            let Some((bytes, listed)) = listed(packs, pack)? else { return Ok(()) };
+            let mut list = bytes.to_le_bytes().to_vec();
+            for chunk in listed {
+                if locate(chunks, pack.owner, &chunk)?.is_some_and(|location| location.pack == pack) {
+                    list.extend_from_slice(&chunk.encode());
+                }
+            }
+            packs.insert(pack_key(pack).as_slice(), list.as_slice()).map(drop).map_err(Error::index)
+        })
     }
 
     pub(super) fn remove(&self, pack: PackId) -> Result<()> {
@@ -155,6 +171,12 @@ fn remove_chunks(table: &mut Table<'_>, pack: PackId, chunks: &[(Chunk, u64)]) -
         }
     }
     Ok(())
+}
+
+fn listed(table: &impl ReadableTable<Raw, Raw>, pack: PackId) -> Result<Option<(u64, Vec<Chunk>)>> {
+    let Some(value) = table.get(pack_key(pack).as_slice()).map_err(Error::index)? else { return Ok(None) };
+    let mut value = value.value();
+    Ok(Some((number(&mut value)?, Chunk::decode_list(value)?)))
 }
 
 fn locate(table: &impl ReadableTable<Raw, Raw>, owner: Owner, chunk: &Chunk) -> Result<Option<Location>> {

@@ -16,7 +16,7 @@ const FILTER_HASHES: u32 = 8;
 pub(super) struct Marks {
     /// By 8 bytes of their hashes.
     exact: HashSet<[u8; 8]>,
-    /// Each has twice the room of the one before, and a random seed, so that no false positive lasts.
+    /// The room doubles with every second one. Each has a random seed, so that no false positive lasts.
     filters: Vec<BloomFilter>,
     /// Further chunks that the last filter takes.
     room: usize,
@@ -37,7 +37,7 @@ impl Marks {
             return false;
         }
         if self.room == 0 {
-            self.room = (4 * EXACT_MARKS_MAX) << self.filters.len();
+            self.room = (4 * EXACT_MARKS_MAX) << (self.filters.len() / 2);
             self.filters.push(BloomFilter::with_num_bits(self.room * FILTER_BITS_PER_CHUNK).hashes(FILTER_HASHES));
         }
         self.room -= 1;

@@ -92,14 +92,40 @@ impl Packs {
         layout::sync(&self.layout.packs())
     }
 
-    pub(super) fn list(&self, owner: Owner) -> Result<Vec<PackId>> {
-        Ok(self.with(|index| index.packs(Some(owner)))?.into_iter().map(|(pack, _)| pack).collect())
+    pub(super) fn numbers(&self, owner: Owner) -> Result<Vec<u64>> {
+        self.with(|index| index.packs(Some(owner), |pack, _| Some(pack.number)))
     }
 
     /// The pack's size and chunks.
     pub(super) fn contents(&self, pack: PackId) -> Result<(u64, Vec<Chunk>)> {
         let Contents { bytes, chunks } = self.with(|index| index.contents(pack))?;
         Ok((bytes, chunks.into_iter().map(|(chunk, _)| chunk).collect()))
+    }
+
+    /// Like [`Self::contents`] but far cheaper. It may include chunks that have moved to another pack.
+    pub(super) fn listed(&self, pack: PackId) -> Result<(u64, Vec<Chunk>)> {
+        self.with(|index| index.listed(pack))
+    }
+
+    /// Forgets the pack's corrupt chunks. Returns its size, or 0 if there is no such pack.
+    pub(super) fn verify(&self, pack: PackId) -> Result<u64> {
+        let (bytes, listed) = self.listed(pack)?;
+        if listed.is_empty() {
+            return Ok(bytes);
+        }
+        let data = layout::read_or_empty(&self.layout.pack(pack))?;
+        let mut intact = batch::records(&data).map_while(Result::ok).filter(|record| record.is_intact(pack.owner));
+        if !listed.iter().all(|chunk| intact.any(|record| record.chunk == *chunk)) {
+            for chunk in self.contents(pack)?.1 {
+                match self.read(pack.owner, &chunk, &mut Vec::new()) {
+                    Err(Error::Damaged(_)) => {}
+                    result => result?,
+                }
+            }
+            // Earlier releases left forgotten chunks in the list.
+            self.with(|index| index.forget(pack, &[]))?;
+        }
+        Ok(bytes)
     }
 
     /// Moves the `live` chunks to a new pack, deletes the old one, and returns the bytes freed.
@@ -193,22 +219,22 @@ impl Packs {
     fn recover(&self) -> Result<Index> {
         self.layout.create()?;
         let index = Index::open(&self.layout.index())?;
-        let files = layout::list(&self.layout.packs())?;
-        let mut usage = BTreeMap::new();
-        let mut unindexed = BTreeMap::new();
-        for (owner, number, bytes) in files {
+        let mut files = layout::list(&self.layout.packs())?;
+        files.sort_unstable();
+        let (mut usage, mut is_indexed) = (BTreeMap::new(), vec![false; files.len()]);
+        let stale = index.packs(None, |pack, bytes| {
+            let Ok(place) = files.binary_search(&(pack.owner, pack.number, bytes)) else { return Some(pack) };
+            is_indexed[place] = true;
+            None
+        })?;
+        stale.into_iter().try_for_each(|pack| index.remove(pack))?;
+        for ((owner, number, bytes), is_indexed) in files.into_iter().zip(is_indexed) {
             self.last_number.fetch_max(number, Ordering::Relaxed);
             *usage.entry(owner).or_default() += bytes;
-            unindexed.insert(PackId { owner, number }, bytes);
-        }
-        for (pack, bytes) in index.packs(None)? {
-            if unindexed.get(&pack) == Some(&bytes) {
-                unindexed.remove(&pack);
-            } else {
-                index.remove(pack)?;
+            if is_indexed {
+                continue;
             }
-        }
-        for (pack, bytes) in unindexed {
+            let pack = PackId { owner, number };
             let path = self.layout.pack(pack);
             // The previous process may have died before its fsync.
             layout::sync(&path)?;

@@ -25,7 +25,8 @@ pub struct ChunkSet {
 /// A garbage collection of a [`ChunkSet`]. It spares every chunk that is put while it exists.
 pub struct Collection {
     set: ChunkSet,
-    packs: Vec<PackId>,
+    /// By number, because a large set has hundreds of thousands.
+    packs: Vec<u64>,
     live: Arc<Mutex<Marks>>,
 }
 
@@ -87,6 +88,13 @@ impl ChunkSet {
         self.store.total_usage()
     }
 
+    /// What the limit and the disk still allow.
+    #[must_use]
+    pub fn free_bytes(&self) -> u64 {
+        let limit = lock(&self.store.0.quota).owner_bytes;
+        limit.saturating_sub(self.stored_bytes()).min(self.store.0.layout.free_bytes())
+    }
+
     pub fn set_limit(&self, owner_bytes: u64) {
         self.store.set_quota(Quota { owner_bytes, ..Quota::default() });
     }
@@ -95,9 +103,7 @@ impl ChunkSet {
     pub fn scrub(&self, after: u64) -> Result<Option<(u64, u64)>> {
         let packs = &self.store.0.packs;
         for number in after.saturating_add(1)..=packs.last_number() {
-            let (bytes, chunks) = packs.contents(PackId { owner: self.owner, number })?;
-            if bytes > 0 {
-                chunks.iter().try_for_each(|chunk| self.get(chunk).map(drop))?;
+            if let bytes @ 1.. = packs.verify(PackId { owner: self.owner, number })? {
                 return Ok(Some((number, bytes)));
             }
         }
@@ -108,7 +114,7 @@ impl ChunkSet {
     pub fn collect(&self) -> Result<Collection> {
         let live = self.store.0.collector.pins(self.owner);
         lock(&live).make_compact();
-        Ok(Collection { set: self.clone(), packs: self.store.0.packs.list(self.owner)?, live })
+        Ok(Collection { set: self.clone(), packs: self.store.0.packs.numbers(self.owner)?, live })
     }
 }
 
@@ -125,7 +131,8 @@ impl Collection {
 
     /// Sweeps the next pack. Returns the bytes that had to be rewritten, or `None` after the last pack.
     pub fn sweep(&mut self) -> Result<Option<u64>> {
-        let (Some(pack), shared) = (self.packs.pop(), &self.set.store.0) else { return Ok(None) };
+        let (Some(number), shared) = (self.packs.pop(), &self.set.store.0) else { return Ok(None) };
+        let pack = PackId { owner: self.set.owner, number };
         let _changes = lock(&shared.changes);
         let Some(live) = self.set.store.survivors(pack, &Marks::default(), false)? else { return Ok(Some(0)) };
         shared.packs.compact(pack, &live)?;

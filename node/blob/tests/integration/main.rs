@@ -4,5 +4,6 @@ mod common;
 mod tree;
 mod store;
 mod collect;
+mod set;
 mod transfer;
 mod slow;
