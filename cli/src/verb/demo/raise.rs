@@ -6,7 +6,7 @@ use std::{
 };
 
 use bocage_node::control::api::Plan;
-use bocage_protocol::{cell::rollout::Intent, id::CellId};
+use bocage_protocol::{capacity::Capabilities, cell::rollout::Intent, id::CellId, placement::Reason};
 use bytes::Bytes;
 
 use super::{
@@ -14,6 +14,7 @@ use super::{
     farm::Farm,
     https, layout,
     record::{self, AppRecord, NodeRecord, Record},
+    runners,
 };
 use crate::{
     connection::{self, Asked},
@@ -71,30 +72,37 @@ pub(super) async fn anew(dir: &Path, options: &Start, farm: &mut Farm, at: &Invo
         }
     };
     at.say.step(format!("{} ready", say::counted(operators, "node")));
-    if bare {
-        until_offers_spread(&record.nodes, &tenant, at).await?;
-    } else {
+    until_known(&control(&record.nodes, &tenant, at), operators).await?;
+    until_offers_spread(&record.nodes, &tenant, at).await?;
+    if !bare {
         host(&mut record, &tenant, at).await?;
     }
     Ok(record)
 }
 
-/// Waits until the plans of every node consider all nodes, so that the first deploy has the whole mesh to choose from.
+/// Waits until every node knows what all nodes run, so that the first deploy has the whole mesh to choose from.
 async fn until_offers_spread(nodes: &[NodeRecord], tenant: &Tenant, at: &Invocation) -> Result<(), Failure> {
-    until_known(&control(nodes, tenant, at), nodes.len()).await?;
+    let mut offering = Vec::new();
+    for node in nodes {
+        let status = control(std::slice::from_ref(node), tenant, at).status().await?;
+        if status.offer.is_some() && status.draining_since_ms.is_none() {
+            offering.push(node.clone());
+        }
+    }
     let mut policy = manifest::parse("guestbook.toml", MANIFEST)?.policy;
     policy.home.clear();
     policy.away.clear();
     policy.scale.min = policy.scale.max;
     policy.allow_degraded = true;
     let began = Instant::now();
-    for node in nodes {
+    for node in &offering {
         let control = control(std::slice::from_ref(node), tenant, at);
-        let considered = |plan: Plan| {
-            let placed = plan.placed.into_iter().map(|it| it.node_id);
-            placed.chain(plan.rejected.into_iter().map(|it| it.node_id)).collect::<BTreeSet<_>>().len()
-        };
-        while control.plan(&policy).await.map_or(0, considered) < nodes.len() {
+        loop {
+            // A node offers these only after its first offer, and containers only once its runner answers.
+            policy.needs = Some(Capabilities::BLOBS | runners::common_capabilities(&offering));
+            if control.plan(&policy).await.map_or(0, able_nodes) >= offering.len() {
+                break;
+            }
             if began.elapsed() > PLACED_MAX {
                 say::warning(format!("{} has not received every node's offer yet", node.operator));
                 return Ok(());
@@ -105,11 +113,17 @@ async fn until_offers_spread(nodes: &[NodeRecord], tenant: &Tenant, at: &Invocat
     Ok(())
 }
 
+/// The number of nodes that a plan considered, without those that lack a capability.
+fn able_nodes(plan: Plan) -> usize {
+    let lacks = Reason::Lacks(Capabilities::NONE).to_string();
+    let unneeded = plan.rejected.into_iter().filter(|it| !it.why.starts_with(&lacks)).map(|it| it.node_id);
+    plan.placed.into_iter().map(|it| it.node_id).chain(unneeded).collect::<BTreeSet<_>>().len()
+}
+
 /// Lets the mesh host the example app.
 async fn host(record: &mut Record, tenant: &Tenant, at: &Invocation) -> Result<(), Failure> {
     let operators = record.nodes.len();
     let control = control(&record.nodes, tenant, at);
-    until_known(&control, operators).await?;
     at.say.step(format!("{operators} operators connected"));
     let package = Package::new(manifest::parse("guestbook.toml", MANIFEST)?, Bytes::from_static(COMPONENT));
     until_plannable(&control, &package).await?;
@@ -124,8 +138,11 @@ pub(super) async fn again(mut record: Record, bare: bool, farm: &mut Farm, at: &
     at.say.step(format!("resuming the demo in {}", record.dir.display()));
     start(&mut record, farm).await?;
     at.say.step(format!("{} ready", say::counted(record.nodes.len(), "node")));
+    if bare || record.app.is_none() {
+        until_known(&control(&record.nodes, &tenant, at), record.nodes.len()).await?;
+    }
+    until_offers_spread(&record.nodes, &tenant, at).await?;
     if bare {
-        until_offers_spread(&record.nodes, &tenant, at).await?;
         return Ok(record);
     }
     let Some(app) = record.app.clone() else {

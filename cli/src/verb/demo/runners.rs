@@ -1,7 +1,7 @@
 //! The demo's runners and volume services, one of each for each node.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io,
     path::Path,
     process::Stdio,
@@ -9,8 +9,11 @@ use std::{
 };
 
 use bocage_container::Config;
+use bocage_node::settings::FILE;
+use bocage_protocol::capacity::Capabilities;
 use bocage_volume::Mounter;
 use rustix::process::Signal;
+use toml_edit::DocumentMut;
 
 use super::{farm::signal_to, record::NodeRecord};
 use crate::say;
@@ -54,6 +57,22 @@ pub(super) fn start(exe: &Path, nodes: &mut [NodeRecord]) -> io::Result<()> {
             runner.args(["--linger=12", "--socket"]).arg(node.dir.join(SOCKET)).process_group(0).spawn()?.id();
     }
     Ok(())
+}
+
+/// What every node will offer once its runner answers.
+pub(super) fn common_capabilities(nodes: &[NodeRecord]) -> Capabilities {
+    let containers = bocage_image::architecture(std::env::consts::ARCH).and_then(Capabilities::containers);
+    let have_volumes = nodes.iter().all(|node| node.living_volume_service().is_some());
+    let have_runners = nodes.iter().all(|node| node.living_runner().is_some() && accepts_everything(node));
+    containers.filter(|_| have_runners).map_or(Capabilities::NONE, |it| it | Capabilities::VOLUME.when(have_volumes))
+}
+
+/// The user may have restricted a node before resuming the demo.
+fn accepts_everything(node: &NodeRecord) -> bool {
+    let text = fs::read_to_string(node.dir.join(FILE)).unwrap_or_default();
+    text.parse::<DocumentMut>().is_ok_and(|settings| {
+        settings.contains_key("runner") && settings.get("accept").and_then(|it| it.get("kinds")).is_none()
+    })
 }
 
 fn command(exe: &Path, node: &NodeRecord, mode: &str) -> io::Result<tokio::process::Command> {

@@ -26,6 +26,18 @@ pub(super) fn note(mesh: &Demo, text: &str) {
 }
 
 #[test]
+fn a_demo_is_ready_only_when_its_slowest_runner_is() {
+    notes(|| {
+        let mesh = Demo::isolated(3);
+        let runc = mesh.sh("bocage demo stop >&2; command -v runc");
+        let slow = r#"[ "$1" = --version ] && grep -q cornel /proc/$PPID/cmdline && sleep 3"#;
+        mesh.has("bin/runc", format!("#!/bin/sh\n{slow}\nexec {} \"$@\"", runc.trim()));
+        mesh.sh("chmod +x bin/runc; PATH=~/bin:$PATH bocage demo --detach --bare --dir ~/demo");
+        mesh
+    });
+}
+
+#[test]
 fn deploys_hold_requests_and_delete_nothing() {
     let (mesh, host, busybox) = &notes(|| Demo::isolated(3));
     under_load(
