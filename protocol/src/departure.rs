@@ -137,19 +137,22 @@ impl Departure {
     ) -> DrainShown {
         let held = cells.filter_map(|cell| held(cell, me, replicas.contains(&cell.cell), &down));
         let held: Vec<HeldShown> = held.collect();
-        let stage = match self.drain {
-            None => DrainStage::Not,
-            Some(_) if held.is_empty() => DrainStage::Empty,
-            Some(drain) if now < drain.deadline => DrainStage::Draining,
-            Some(drain) if drain.as_crash => DrainStage::AsCrash,
-            Some(_) if held.iter().all(|held| held.survives) => DrainStage::Spared,
-            Some(_) => DrainStage::Refused,
-        };
         DrainShown {
-            stage,
+            stage: self.stage(now, held.is_empty(), held.iter().all(|held| held.survives)),
             since: self.drain.map(|drain| drain.since),
             deadline: self.drain.map(|drain| drain.deadline),
             held,
+        }
+    }
+
+    pub(crate) fn stage(&self, now: Timestamp, is_empty: bool, all_survive: bool) -> DrainStage {
+        match self.drain {
+            None => DrainStage::Not,
+            Some(_) if is_empty => DrainStage::Empty,
+            Some(drain) if now < drain.deadline => DrainStage::Draining,
+            Some(drain) if drain.as_crash => DrainStage::AsCrash,
+            Some(_) if all_survive => DrainStage::Spared,
+            Some(_) => DrainStage::Refused,
         }
     }
 }

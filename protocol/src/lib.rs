@@ -30,6 +30,7 @@ pub mod departure;
 pub mod survey;
 pub mod metering;
 mod balance;
+mod recruit;
 pub mod bundle;
 
 pub mod cells;

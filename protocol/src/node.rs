@@ -24,6 +24,7 @@ mod loss;
 mod measuring;
 mod placing;
 mod properties;
+mod recruiting;
 mod roll;
 mod status;
 mod ties;
@@ -67,6 +68,7 @@ use crate::{
     random::Seed,
     reach::{self, Reach, Wanter},
     record::{Keyring, Kind, Shared},
+    recruit::Recruiter,
     refusal::Refusal,
     route::{self, Router},
     store::{Boot, DiskFault, StoreOp, WriteBatch},
@@ -98,9 +100,10 @@ enum Part {
     Surveyor,
     Metering,
     Balance,
+    Recruiter,
 }
 
-const PARTS: [Part; 17] = [
+const PARTS: [Part; 18] = [
     Part::Reach,
     Part::Membership,
     Part::Roll,
@@ -118,6 +121,7 @@ const PARTS: [Part; 17] = [
     Part::Surveyor,
     Part::Metering,
     Part::Balance,
+    Part::Recruiter,
 ];
 
 /// What one part says to another.
@@ -140,6 +144,7 @@ enum HandOver {
     Surveyor(survey::Input),
     Metering(billing::Event),
     Balance(balance::Event),
+    Recruiter(recruiting::Event),
     /// The copy of a cell here answers, so old at most.
     Look {
         request: RequestId,
@@ -175,6 +180,7 @@ pub struct Node {
     departure: Departure,
     surveyor: Surveyor,
     balance: Balance,
+    recruiter: Recruiter,
     ties: Ties,
     /// Whose presences the cells here listen to: their members and hosts.
     watched: Ties,
@@ -238,6 +244,7 @@ impl Node {
             departure: Departure::open(&keyed, offer),
             surveyor: Surveyor::new(me, mesh, identity.certificate().jurisdiction),
             balance: Balance::new(seed.split("balance"), now),
+            recruiter: Recruiter::default(),
             ties: Ties::default(),
             watched: Ties::default(),
             handed_over: Ties::default(),
@@ -577,6 +584,9 @@ impl Node {
             }
             cell::Output::Described(description) => {
                 self.tell_meters(billing::Event::Changed(cell));
+                if description.policy.is_bucket() {
+                    self.hand(HandOver::Recruiter(recruiting::Event::Changed(cell)));
+                }
                 self.app_changed(cell);
                 self.want_members(&description);
                 self.tell_stores(&description);
@@ -620,10 +630,7 @@ impl Node {
             }
             lease::Output::Keep { key, value } => self.keep(key, value),
             lease::Output::Send { to, cell, message } => self.send(to, Frame::Cell { cell, message }),
-            lease::Output::Used(used) => {
-                self.hand(HandOver::Market(capacity::Input::Used(used)));
-                self.hand(HandOver::Host(HostInput::Used(used)));
-            }
+            lease::Output::Used(used) => self.tell_used(used),
             lease::Output::Serving { instance, running } => {
                 self.hand(HandOver::Router(route::Input::Serving { instance, running }));
             }

@@ -11,6 +11,7 @@ pub mod failure;
 pub mod rollout;
 pub mod health;
 pub mod data;
+pub mod shards;
 pub mod cron;
 pub mod certificates;
 pub mod webhook;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    cell::{Description, Placement},
+    cell::{Description, Placement, shards::Holder},
     id::{NodeId, OperatorId},
     identity::Certified,
     resources::{Jurisdiction, VoterPlace},
@@ -56,7 +56,7 @@ pub(super) fn rows(
         let capped = capped_in(&app, providers);
         let moving: BTreeSet<_> = app.moves().map(|(it, _)| it.placement).collect();
         for holding in holdings(&app) {
-            let Some(weight) = weight(me, &app, &holding) else { continue };
+            let Some(weight) = weight(me, &app, holding.node, holding.place.operator) else { continue };
             let VoterPlace { jurisdiction, operator, .. } = holding.place;
             let row = rows.entry((jurisdiction, operator)).or_insert_with(|| Row::empty(jurisdiction, operator));
             for measure in Measure::ALL {
@@ -67,6 +67,18 @@ pub(super) fn rows(
                 }
             }
         }
+        let shards = app.shards().unwrap_or_default();
+        for Holder { at, .. } in shards.holders.iter().filter(|it| !shards.is_successor(it)) {
+            let Some(weight) = weight(me, &app, at.node, at.operator_id) else { continue };
+            let row = rows
+                .entry((at.jurisdiction, at.operator_id))
+                .or_insert_with(|| Row::empty(at.jurisdiction, at.operator_id));
+            let amount = weight.saturating_mul(shards.slot_bytes >> 20);
+            row.placed.add(Measure::Storage, amount);
+            if providers.is_capped(&app.policy, at.jurisdiction, &[at.operator_id].into()) {
+                row.capped.add(Measure::Storage, amount);
+            }
+        }
     }
     let mut rows: Vec<_> = rows.into_values().collect();
     rows.sort_by_key(|row| Reverse((row.operator == me.operator, row.placed.votes + row.placed.instances)));
@@ -75,11 +87,11 @@ pub(super) fn rows(
 }
 
 /// A node reports its own placements in full. The voters of other operators each report a part.
-fn weight(me: &Certified, app: &Description, holding: &Holding) -> Option<u64> {
-    if holding.node == me.certificate.node {
+fn weight(me: &Certified, app: &Description, node: NodeId, operator: OperatorId) -> Option<u64> {
+    if node == me.certificate.node {
         return Some(UNIT);
     }
-    let witnesses = || app.members.iter().filter(|it| it.votes && it.operator != holding.place.operator);
+    let witnesses = || app.members.iter().filter(|it| it.votes && it.operator != operator);
     witnesses().any(|it| it.node == me.certificate.node).then(|| UNIT / witnesses().count() as u64)
 }
 

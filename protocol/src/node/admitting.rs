@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{HandOver, Node};
 use crate::{
     balance,
-    birth::{Demand, Message},
+    birth::{Demand, HostInput, Message},
     capacity::{self, Admission, Usage},
     id::{CellId, NodeId, OperatorId, TenantId},
     io::{Order, Output},
@@ -19,7 +19,22 @@ impl Node {
     pub(super) fn admit(&mut self, admission: Box<Admission>) {
         self.hand(HandOver::Market(capacity::Input::Capabilities(admission.capabilities)));
         self.hand(HandOver::Balance(balance::Event::Mesh));
-        self.admission = Some(admission);
+        let shard_bytes = admission.shard_bytes();
+        if self.admission.replace(admission).map_or(0, |before| before.shard_bytes()) != shard_bytes {
+            self.tell_used(self.leases.used());
+        }
+    }
+
+    /// Adds this node's shards to what its replicas and leases use.
+    pub(super) fn with_shards(&self, used: Resources) -> Resources {
+        let disk_bytes = self.admission.as_ref().map_or(0, |it| it.shard_bytes());
+        used.plus(&Resources { disk_bytes, ..Resources::default() })
+    }
+
+    pub(super) fn tell_used(&mut self, by_cells: Resources) {
+        let used = self.with_shards(by_cells);
+        self.hand(HandOver::Market(capacity::Input::Used(used)));
+        self.hand(HandOver::Host(HostInput::Used(used)));
     }
 
     pub(super) fn link_for_driver(&mut self, peers: &BTreeSet<NodeId>) {
@@ -75,7 +90,8 @@ impl Node {
         if growth == Resources::default() {
             return Ok(());
         }
-        capacity::accept(self.host.terms().as_ref(), &self.leases.used(), &[(capacity::Role::Vote, growth)], tenant)?;
+        let used = self.with_shards(self.leases.used());
+        capacity::accept(self.host.terms().as_ref(), &used, &[(capacity::Role::Vote, growth)], tenant)?;
         let usage = self.usage(now, tenant, None);
         admission.check_quota(tenant, &Usage { resources: usage.resources.plus(&growth), ..usage })
     }

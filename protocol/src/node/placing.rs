@@ -70,6 +70,9 @@ impl Node {
             SponsorOutput::Submit { context, cell, command } => {
                 self.call(Owner::Person(context.request), context, cell, What::Submit(command));
             }
+            SponsorOutput::Found { cell, found, .. } if self.recruiter.asker(cell).is_some() => {
+                self.hand(HandOver::Recruiter(super::recruiting::Event::Found(cell, found.map(Box::new))));
+            }
             SponsorOutput::Found { cell, need, found } => {
                 let input = Box::new(cell::Input::Found { need, found: found.map(Box::new) });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));

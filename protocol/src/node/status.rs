@@ -29,7 +29,7 @@ impl Node {
             operator_name: certificate.operator.name.clone(),
             jurisdiction: certificate.jurisdiction,
             site: certificate.site.clone(),
-            offer: self.departure.terms().map(|terms| (terms, self.leases.used())),
+            offer: self.departure.terms().map(|terms| (terms, self.with_shards(self.leases.used()))),
             peers: peers.collect(),
             known_nodes: self.known_here(),
             records: self.membership.records().len(),
@@ -64,7 +64,12 @@ impl Node {
         let replicas = self.cells.ids().collect();
         let cells = descriptions.iter().map(std::convert::AsRef::as_ref);
         let down = |node| self.market.inventory().is_down(node);
-        self.departure.progress(now, self.identity.node(), cells, &replicas, down)
+        let mut shown = self.departure.progress(now, self.identity.node(), cells, &replicas, down);
+        // Only the driver knows whose shards are here, and whether their buckets would survive.
+        if shown.held.is_empty() && self.admission.as_ref().is_some_and(|it| it.shard_bytes() > 0) {
+            shown.stage = self.departure.stage(now, false, true);
+        }
+        shown
     }
 
     fn keys_shown(&self) -> KeysShown {

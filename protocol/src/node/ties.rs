@@ -21,10 +21,13 @@ impl Node {
         let abroad = leases().filter(|lease| lease.jurisdiction != home).map(|lease| lease.node);
         let watched = abroad.chain(members.iter().copied()).collect();
         let hosts = leases().map(|lease| lease.node).filter(|_| members.contains(&me));
-        let needed: BTreeSet<NodeId> = hosts.chain(members.iter().copied()).collect();
+        // A member reads shards at any time, and pays a holder only while it is linked.
+        let shards = description.shards().filter(|_| members.contains(&me)).unwrap_or_default();
+        let holders = || shards.holders.iter().map(|it| (it.at.node, it.at.jurisdiction));
+        let needed: BTreeSet<NodeId> = hosts.chain(members.iter().copied()).chain(holders().map(|it| it.0)).collect();
         // Whoever has to be looked for is asked for where he stands.
         let laws = description.members.iter().map(|member| (member.node, member.jurisdiction));
-        for (peer, law) in laws.chain(leases().map(|lease| (lease.node, lease.jurisdiction))) {
+        for (peer, law) in laws.chain(leases().map(|lease| (lease.node, lease.jurisdiction))).chain(holders()) {
             if law != home && needed.contains(&peer) && !self.reach.admits(peer) {
                 self.hand(HandOver::Reach(reach::Input::Stands { peer, law }));
             }

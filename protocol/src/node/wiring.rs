@@ -118,6 +118,10 @@ impl Node {
                 self.link_for_measuring();
                 Part::Balance
             }
+            HandOver::Recruiter(event) => {
+                self.recruit(now, event);
+                Part::Recruiter
+            }
             HandOver::Metering(event) => {
                 self.meter(now, event);
                 Part::Metering
@@ -164,6 +168,10 @@ impl Node {
             Part::Departure => self.departure.handle_timeout(now),
             Part::Balance => self.time_out_balance(now),
             Part::Metering => self.time_out_meters(now),
+            Part::Recruiter => {
+                let due = self.recruiter.due(now);
+                self.review_holders(now, due);
+            }
             Part::Surveyor => self.surveyor.handle_timeout(now),
         }
     }
@@ -255,6 +263,7 @@ impl Node {
                 self.departure.poll_timeout()
             }
             Part::Balance => self.balance.poll_timeout(),
+            Part::Recruiter => self.recruiter.poll_timeout(),
             Part::Metering => self.metering.as_ref().and_then(|it| it.poll_timeout()),
             Part::Surveyor => {
                 while let Some(output) = self.surveyor.poll_output() {

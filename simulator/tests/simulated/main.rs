@@ -28,6 +28,8 @@ mod members;
 mod mesh;
 mod mixed;
 mod overcharging;
+mod bucketed;
+mod shards;
 #[cfg(any(debug_assertions, feature = "planted"))]
 mod planted;
 mod policies;
@@ -37,7 +39,7 @@ mod releases;
 mod results;
 mod scenarios;
 mod secrets;
-mod shards;
+mod coded;
 mod sleepers;
 mod validate;
 mod volumes;

@@ -1,98 +1,61 @@
 //! The voter that runs a bucket's gateway inflates the bill in every way that it has, while a node restarts.
 
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeMap};
 
 use bocage_billing::{Entry, Ledger};
 use bocage_protocol::{
     app::{Action as Step, Controller as _, View, data::DataReporter},
-    capacity::{Admission, Capabilities},
     cell::{
-        self, Description, HostAction, HostReport, LeaseInfo, TenantAction,
+        self, Description, HostAction, LeaseInfo,
         billing::{Account, Action, Attested, Reading, Statement, Terms, Vote},
         data::{DataReport, DataState},
-        fixture::{self, Party},
+        fixture,
         state::{BUCKET_BYTES_KEY, BUCKET_STORE},
     },
-    command::{Command, Reply},
-    config::Config,
-    context::Context,
-    id::{OperatorId, RequestId},
+    command::Command,
+    id::OperatorId,
     identity::NodeIdentity,
-    io::{Input, Output},
-    machine::{Deadline, Machine},
-    metering::{Order, Schedule},
-    node::Node,
-    random::Seed,
-    store::Boot,
-    time::{Instant, Now},
+    metering::Order,
+    time::Now,
 };
-use bocage_simulator::{Cores, Daemon, Options, run_with};
+use bocage_simulator::{Cores, Options, run_with};
 
-use crate::common::{fault, parsed};
+use crate::{
+    bucketed::{Bucketed, Part, report, tenant},
+    common::{fault, parsed},
+};
 
-const SCHEDULE: Schedule = Schedule { round: Duration::from_secs(10), period: Duration::from_secs(20) };
 const RUN_S: u64 = 95;
 const TRUE_BYTES: u64 = 100 << 20;
-/// The requests above this are the test's own.
-const OWN: u64 = 1 << 63;
 
 thread_local! {
     /// All statements that reach the tenant, and whether the cell committed each.
     static SENT: RefCell<Vec<(Attested, bool)>> = RefCell::default();
 }
 
-/// A node with the daemon's part in billing a bucket.
+/// The daemon's part in billing a bucket.
+#[derive(Default)]
 struct Voter {
-    node: Node,
-    identity: NodeIdentity,
     reporter: DataReporter,
-    outputs: VecDeque<Output>,
-    requests: u64,
-    next_look: Instant,
+    lies: u64,
     stored: Option<Attested>,
 }
 
-impl Voter {
-    fn drain(&mut self, now: Now, mut commands: Vec<Command>) {
-        if self.next_look <= now.instant {
-            self.next_look = now.instant + Duration::from_secs(2);
-            commands.push(Command::Cells(None));
-        }
-        loop {
-            while let Some(output) = self.node.poll_output() {
-                match output {
-                    Output::Reply { request, result: Ok(Reply::Cells(apps)) } if request.0 > OWN => {
-                        commands.extend(apps.iter().filter_map(|app| self.look(app, now)).flatten());
-                    }
-                    Output::Reply { request, .. } if request.0 > OWN => {}
-                    other => self.outputs.push_back(other),
-                }
-            }
-            let Some(command) = commands.pop().map(Box::new) else { return };
-            self.requests += 1;
-            let context = Context::until(RequestId(OWN + self.requests), now.instant + Duration::from_secs(2));
-            self.node.handle_input(now, Input::Command { context, command });
-        }
-    }
-
-    fn look(&mut self, app: &Description, now: Now) -> Option<Vec<Command>> {
-        let (account, me) = (app.account().filter(|_| app.policy.is_bucket())?, self.identity.node());
+impl Part for Voter {
+    fn look(&mut self, identity: &NodeIdentity, app: &Description, now: Now) -> Option<Vec<Command>> {
+        let (account, me) = (app.account()?, identity.node());
         let lease = app.leases.iter().find(|it| it.node == me && it.instance.number == 1);
-        let mut commands = lease.map(|lease| self.lie(app, account, lease, now)).unwrap_or_default();
+        let mut commands = lease.map(|lease| self.lie(identity, app, account, lease, now)).unwrap_or_default();
         if account.mandate.is_none() {
             let voters = account.voters.iter().map(|(it, _)| it.operator_id).collect();
             let terms = Terms { cell: app.cell, serial: 1, voters, budget: None, sponsorship: None };
-            commands.push(self.report(app, HostAction::Billing(Action::Agree(tenant().mandate(&terms)).into())));
+            commands.push(report(identity, app, HostAction::Billing(Action::Agree(tenant().mandate(&terms)).into())));
         }
         let mut seen = DataReport::default();
         (seen.state, seen.votes) = (DataState::Current, true);
         seen.object_bytes = Some(if lease.is_some() { TRUE_BYTES * 5 } else { TRUE_BYTES });
         if let Step::Write(write) = self.reporter.step(&View::new(app, me, now, true), &Some(seen)) {
-            commands.push(self.report(app, write.action()));
+            commands.push(report(identity, app, write.action()));
         }
         if let Some((id, signed)) = account.last.clone().filter(|it| self.stored.as_ref() != Some(&it.1)) {
             SENT.with_borrow_mut(|sent| sent.push((self.stored.insert(signed).clone(), true)));
@@ -100,15 +63,25 @@ impl Voter {
         }
         Some(commands)
     }
+}
 
+impl Voter {
     /// Forges the next statement, and overstates the bucket's size and every meter's time.
-    fn lie(&self, app: &Description, account: &Account, lease: &LeaseInfo, now: Now) -> Vec<Command> {
+    fn lie(
+        &mut self,
+        identity: &NodeIdentity,
+        app: &Description,
+        account: &Account,
+        lease: &LeaseInfo,
+        now: Now,
+    ) -> Vec<Command> {
         const WEEK_MS: u64 = 7 * 86_400_000;
         let mut forged = account.statement(app.tenant, &app.app, now.wall, |_, _| WEEK_MS);
         forged.voters.retain(|it| it.node == lease.node);
-        forged.is_final = self.requests.is_multiple_of(2);
+        self.lies += 1;
+        forged.is_final = self.lies.is_multiple_of(2);
         let draft = Attested::draft(&forged);
-        let signed = Attested { attestations: vec![draft.attest(&self.identity)], ..draft };
+        let signed = Attested { attestations: vec![draft.attest(identity)], ..draft };
         SENT.with_borrow_mut(|sent| sent.push((signed, false)));
 
         let vote = Vote { round: account.round + 1, wall: now.wall, is_due: true };
@@ -122,63 +95,8 @@ impl Voter {
             op: fixture::op("gateway", now.wall.0),
             writes: vec![fixture::set(BUCKET_STORE, BUCKET_BYTES_KEY, &(TRUE_BYTES * 3).to_string())],
         };
-        let write = Command::Submit { cell: app.cell, command: cell::Command::Data(self.identity.seal(&batch)).into() };
-        vec![write, self.report(app, HostAction::Billing(Action::Read(reading).into()))]
-    }
-
-    fn report(&self, app: &Description, action: HostAction) -> Command {
-        let report = self.identity.seal(&HostReport { cell: app.cell, line: app.line, action });
-        Command::Submit { cell: app.cell, command: cell::Command::Report(report).into() }
-    }
-}
-
-fn tenant() -> Party {
-    Party::tenant("victim")
-}
-
-/// Scenarios have no buckets, so one is deployed beside the scenario's app, with the same content.
-fn deploy_bucket(input: &Input, now: Now) -> Option<Command> {
-    let Input::Command { command, .. } = input else { return None };
-    let Command::Deploy { release, .. } = &**command else { return None };
-    let TenantAction::Release(mut release) = release.open().ok()?.action else { return None };
-    release.policy.needs = Some(Capabilities::COMPONENT | Capabilities::BUCKET);
-    let release = tenant().sign(None, fixture::op("deploy", 1), now.wall, TenantAction::Release(release));
-    Some(Command::Deploy { tenant: tenant().signed_genesis(), successions: Vec::new(), release })
-}
-
-impl Daemon for Voter {
-    fn open(config: Config, seed: Seed, boot: Boot, now: Now) -> Self {
-        let (identity, (reporter, outputs, requests, stored)) = (config.identity.clone(), Default::default());
-        let node = Node::open(config, seed, boot, now);
-        let mut this = Self { node, identity, reporter, outputs, requests, next_look: now.instant, stored };
-        let offer = Admission { capabilities: Capabilities::COMPONENT | Capabilities::BUCKET, ..Admission::default() };
-        this.drain(now, vec![Command::Meter(Order::Start(SCHEDULE)), Command::Admit(offer.into())]);
-        this
-    }
-}
-
-impl Machine for Voter {
-    type Input = Input;
-    type Output = Output;
-
-    fn handle_input(&mut self, now: Now, input: Input) {
-        let bucket = deploy_bucket(&input, now);
-        self.node.handle_input(now, input);
-        self.drain(now, Vec::from_iter(bucket));
-    }
-
-    fn handle_timeout(&mut self, now: Now) {
-        self.node.handle_timeout(now);
-        self.drain(now, Vec::new());
-    }
-
-    fn poll_output(&mut self) -> Option<Output> {
-        self.outputs.pop_front()
-    }
-
-    fn poll_timeout(&self) -> Option<Deadline> {
-        let own = Deadline { at: self.next_look, reason: "the daemon looks at its cells" };
-        Some(self.node.poll_timeout().filter(|it| it.at < own.at).unwrap_or(own))
+        let write = Command::Submit { cell: app.cell, command: cell::Command::Data(identity.seal(&batch)).into() };
+        vec![write, report(identity, app, HostAction::Billing(Action::Read(reading).into()))]
     }
 }
 
@@ -190,7 +108,8 @@ fn overcharge(seed: u64) -> Option<&'static str> {
          population = [{{ jurisdiction = 'FR', operators = 3 }}]\napp = [{{ name = 'shop' }}]\n{restart}",
         RUN_S - 45
     ));
-    let (report, _) = run_with::<Voter>(&scenario, seed, &Options { cores: Cores::One, ..Options::default() });
+    let (report, _) =
+        run_with::<Bucketed<Voter>>(&scenario, seed, &Options { cores: Cores::One, ..Options::default() });
     assert_eq!(report.violations, [], "seed {seed}");
     let sent: Vec<_> = SENT.take().into_iter().map(|(it, is_real)| (Entry::verify(it).unwrap(), is_real)).collect();
     assert!(sent.iter().any(|it| !it.1), "seed {seed}: nothing was forged");

@@ -24,6 +24,7 @@ pub mod deletion;
 pub mod integrity;
 mod header;
 pub mod bucket;
+pub mod shards;
 mod secrets;
 mod capture;
 mod recovery;

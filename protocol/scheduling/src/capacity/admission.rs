@@ -45,6 +45,19 @@ impl Admission {
         self.evicted.get(&cell).or(self.blocked.get(&tenant)).map(String::as_str)
     }
 
+    /// The disk space that shards take on this node. They belong to no replica or lease here, so only the driver knows
+    /// it. This type can gain no field, so it travels as the quota of the zero tenant, which no key can sign for.
+    #[must_use]
+    pub fn shard_bytes(&self) -> u64 {
+        self.quotas.get(&TenantId::default()).map_or(0, |it| it.resources.disk_bytes)
+    }
+
+    pub fn set_shard_bytes(&mut self, disk_bytes: u64) {
+        self.quotas.remove(&TenantId::default());
+        let usage = Usage { apps: 0, resources: Resources { disk_bytes, ..Resources::default() } };
+        self.quotas.extend((disk_bytes > 0).then_some((TenantId::default(), usage)));
+    }
+
     #[must_use]
     pub fn quota_of(&self, tenant: TenantId) -> Option<Usage> {
         self.quotas.get(&tenant).copied().or(self.quota)

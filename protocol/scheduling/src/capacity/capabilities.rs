@@ -39,8 +39,10 @@ impl Capabilities {
     pub const NETWORK: Self = Self(1 << 12);
     /// Its operator allows public TCP ports.
     pub const PUBLIC_TCP: Self = Self(1 << 13);
+    /// Stores shards of other nodes' buckets.
+    pub const SHARDS: Self = Self(1 << 14);
 
-    const NAMES: [(Self, &str); 14] = [
+    const NAMES: [(Self, &str); 15] = [
         (Self::COMPONENT, "components"),
         (Self::OUTBOUND, "outbound access"),
         (Self::BLOBS, "blob storage"),
@@ -55,6 +57,7 @@ impl Capabilities {
         (Self::CONTAINER_OPTIONS, "compose features newer than 0.2.0"),
         (Self::NETWORK, "routes and the private network"),
         (Self::PUBLIC_TCP, "public TCP ports"),
+        (Self::SHARDS, "shards"),
     ];
 
     /// Containers of an architecture, as OCI names it.

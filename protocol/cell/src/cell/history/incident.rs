@@ -16,7 +16,7 @@ use data_encoding::BASE64;
 use minicbor::{Decode, Encode};
 
 use super::{Change, Location, Note};
-use crate::cell::{HostAction, contract::Takedown, integrity::Named, rollout::Revision};
+use crate::cell::{HostAction, contract::Takedown, integrity::Named, rollout::Revision, shards::HolderFault};
 
 const MARKER: NodeId = NodeId([0; 32]);
 
@@ -153,6 +153,21 @@ pub enum Incident {
         #[n(1)]
         purged: bool,
     },
+    /// Of a bucket's shards. `replaces` goes once the new holder has all of its shards.
+    #[n(52)]
+    HolderAdded {
+        #[n(0)]
+        at: Location,
+        #[n(1)]
+        replaces: Option<(Location, HolderFault)>,
+    },
+    #[n(53)]
+    HolderRemoved {
+        #[n(0)]
+        at: Location,
+        #[n(1)]
+        fault: Option<HolderFault>,
+    },
     #[n(11)]
     VolumeEmptied {
         #[n(0)]
@@ -257,6 +272,8 @@ impl Incident {
             Self::Health { .. } => "health",
             Self::VolumeFilling { .. } => "volume_filling",
             Self::RetentionSet { .. } => "retention_set",
+            Self::HolderAdded { .. } => "shard_holder_added",
+            Self::HolderRemoved { .. } => "shard_holder_removed",
             Self::BucketFilling { .. } => "bucket_filling",
             Self::VolumesRecovered { .. } => "volumes_recovered",
             Self::VolumeEmptied { .. } => "emptied",

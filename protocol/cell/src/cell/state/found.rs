@@ -109,6 +109,7 @@ impl State {
             rollouts: None,
             data: None,
             bucket_retention: None,
+            shards: None,
             deletion: None,
             contract: None,
             guard: None,

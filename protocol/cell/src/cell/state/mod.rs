@@ -23,6 +23,7 @@ mod access;
 mod hosting;
 mod integrity;
 mod bucket;
+mod shards;
 mod index_rows;
 mod object_lock;
 mod deletion;
@@ -215,6 +216,9 @@ pub struct State {
     /// `None` before rules 28.
     #[n(35)]
     guard: Option<Box<integrity::Guard>>,
+    /// `None` until a bucket first has holders of shards.
+    #[n(38)]
+    shards: Option<Box<super::shards::Shards>>,
 }
 
 /// What applying an entry did.
@@ -252,6 +256,7 @@ impl State {
             effects.head_changed |= self.autoscale();
         }
         if effects.head_changed {
+            self.follow_shards();
             self.update_meters();
             self.record_entry(&entry.command);
             self.follow_rollout();
@@ -705,7 +710,11 @@ impl State {
     /// All of it, for a snapshot. Equal states give equal bytes.
     #[must_use]
     pub fn encode(&self) -> Blob {
-        codec::encode(self)
+        // A buffer that grew by doubling would briefly take the state's size twice.
+        let mut bytes = Vec::with_capacity(usize::try_from(self.bytes()).unwrap_or(0) + 1024);
+        codec::encode_onto(&mut bytes, self, &mut ());
+        bytes.shrink_to_fit();
+        bytes.into()
     }
 
     /// Reads what [`State::encode`] wrote, or a snapshot. Fields that a newer version added are passed over.

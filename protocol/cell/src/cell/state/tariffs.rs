@@ -6,6 +6,7 @@ use super::{State, place::Cost};
 use crate::cell::{
     InstanceState,
     billing::{Item, Tariff, Voter},
+    shards::{Holder, HolderFault, Shards},
 };
 
 /// Stored bytes are rounded up to this, so that small writes start no new meter.
@@ -54,7 +55,8 @@ impl State {
             let item = if it.is_parked() { (Item::Parked, parked) } else { (Item::Instance, policy.instance) };
             held.push((it.node, it.operator, &it.operator_name, it.jurisdiction, cost, item));
         }
-        held.into_iter()
+        let mut tariffs: Vec<_> = held
+            .into_iter()
             .map(|(node, operator_id, operator, jurisdiction, cost, (item, resources))| Tariff {
                 node,
                 operator_id,
@@ -65,7 +67,30 @@ impl State {
                 price_per_hour_micro: cost.of(&resources).per_hour,
                 currency: cost.currency,
             })
-            .collect()
+            .collect();
+        tariffs.extend(self.shard_tariffs());
+        tariffs
+    }
+
+    /// A holder that a quorum finds without its shards is not paid, and a successor only once it has taken over.
+    fn shard_tariffs(&self) -> Vec<Tariff> {
+        let Some(shards) = self.shards.as_ref().filter(|it| it.slot_bytes > 0) else { return Vec::new() };
+        let disk_bytes = shards.slot_bytes.div_ceil(STORAGE_STEP_BYTES).saturating_mul(STORAGE_STEP_BYTES);
+        let (resources, voters) = (Resources { disk_bytes, ..Resources::default() }, self.voter_nodes());
+        let is_paid = |it: &&Holder| {
+            !shards.is_successor(it) && shards.fault(it, &voters, &self.policy) < Some(HolderFault::Missing)
+        };
+        let tariff = |Holder { at, price, .. }: &Holder| Tariff {
+            node: at.node,
+            operator_id: at.operator_id,
+            operator: at.operator.clone(),
+            jurisdiction: at.jurisdiction,
+            item: Shards::ITEM.into(),
+            resources,
+            price_per_hour_micro: price.per_hour(&resources),
+            currency: price.currency,
+        };
+        shards.holders.iter().filter(is_paid).map(tariff).collect()
     }
 }
 

@@ -9,7 +9,7 @@ use bocage_base::{
 use bocage_membership::charter::Credentials;
 
 use crate::cell::{
-    Repair,
+    Candidate, Repair,
     contract::is_named,
     history::Incident,
     state::{Effects, State, no},
@@ -21,7 +21,19 @@ const NEWCOMERS_MAX: usize = 256;
 impl State {
     /// Applies a repair, unless it brings in an operator of which the tenant has not had the agreed notice.
     pub(in crate::cell::state) fn repair_with_notice(&mut self, repair: &Repair) -> Result<Effects, Refusal> {
-        let Some((operator, name)) = self.newcomer(repair) else { return self.repair(repair) };
+        let (Repair::AddLearner { candidate, .. }
+        | Repair::GrantLease { candidate, .. }
+        | Repair::AddCopy { candidate, .. }) = repair
+        else {
+            return self.repair(repair);
+        };
+        self.check_notice(candidate)?;
+        let newcomer = self.newcomer(candidate);
+        self.repair(repair).inspect(|_| newcomer.into_iter().for_each(|(operator, name)| self.announce(operator, name)))
+    }
+
+    pub(in crate::cell::state) fn check_notice(&self, candidate: &Candidate) -> Result<(), Refusal> {
+        let Some((operator, name)) = self.newcomer(candidate) else { return Ok(()) };
         let announced = self.contract.as_ref().and_then(|it| it.newcomers.get(&operator).copied());
         if announced.unwrap_or(self.time + self.operator_notice()) > self.time && !is_named(&self.policy, operator) {
             return Err(no(
@@ -29,7 +41,7 @@ impl State {
                 format!("the tenant has not yet had the agreed notice of operator {name}"),
             ));
         }
-        self.repair(repair).inspect(|_| self.announce(operator, name))
+        Ok(())
     }
 
     pub(super) fn announce(&mut self, operator: OperatorId, name: String) {
@@ -48,13 +60,7 @@ impl State {
         Duration::from_millis(self.account().map_or(0, |it| it.clauses().operator_notice_ms))
     }
 
-    fn newcomer(&self, repair: &Repair) -> Option<(OperatorId, String)> {
-        let (Repair::AddLearner { candidate, .. }
-        | Repair::GrantLease { candidate, .. }
-        | Repair::AddCopy { candidate, .. }) = repair
-        else {
-            return None;
-        };
+    fn newcomer(&self, candidate: &Candidate) -> Option<(OperatorId, String)> {
         let (since, charter) = (self.contract.as_ref()?.since, self.charter.as_ref()?);
         let (certificate, none) = (candidate.certificate.open().ok()?, Credentials::default());
         let (operator, shown) = (certificate.operator_id(), candidate.credentials.as_deref().unwrap_or(&none));

@@ -54,6 +54,12 @@ impl History {
         }
     }
 
+    /// Whether holders of shards have come or gone since the ledger was updated.
+    fn lacks_holders_of(&self, state: &State) -> bool {
+        let listed = || self.ledger.replicas.iter().filter(|it| it.until.is_none()).map(|it| it.holder.clone());
+        state.shards.is_some() && listed().collect::<BTreeSet<_>>() != state.data_holders().into_iter().collect()
+    }
+
     fn push(&mut self, time: Timestamp, change: Change) {
         self.newest = self.newest.saturating_add(1);
         self.events.push(Event { id: self.newest, time, change });
@@ -98,7 +104,7 @@ impl State {
     /// Records what `command` has just changed.
     pub(super) fn record_entry(&mut self, command: &Command) {
         if let Some(mut history) = self.history.take() {
-            let has_moved = !history.recorded.has_placements_of(self);
+            let has_moved = !history.recorded.has_placements_of(self) || history.lacks_holders_of(self);
             history.compare(self, Some(command));
             self.store_history(history, has_moved);
         } else if self.rules >= RULES_OF_EVENTS {
@@ -131,8 +137,7 @@ impl State {
 
     fn store_history(&mut self, mut history: Box<History>, has_moved: bool) {
         if has_moved {
-            let (replicas, instances) = (self.members().map(Location::from), self.leases().map(Location::from));
-            history.ledger.update(replicas.collect(), instances.collect(), self.time);
+            history.ledger.update(self.data_holders(), self.leases().map(Location::from).collect(), self.time);
             history.unreachable.retain(|node| self.location_of(*node).is_some());
         }
         history.chain.follow(self);

@@ -15,6 +15,7 @@ use crate::cell::{
     deletion::Deletion,
     history::Incident,
     rollout::{Deployment, Observations, Phase, Rollout, Trouble},
+    shards::{Appointment, Shards},
     state::{Effects, RULES_OF_CONTRACTS, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
 
@@ -37,6 +38,8 @@ impl State {
             (Observations::KEY, _) => self.take_observation(new.by, read(&new.value)?)?,
             (Data::KEY, _) if self.rules >= RULES_OF_DATA => self.take_data_report(new.by, read(&new.value)?)?,
             (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => self.update_contract(read(&new.value)?)?,
+            (Shards::KEY, _) if self.keeps_shards() => self.take_shard_report(new.by, read(&new.value)?)?,
+            (Appointment::KEY, _) if self.keeps_shards() => self.appoint(new.by, &read(&new.value)?)?,
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(Incident::FAULT_PROVEN)) if self.rules >= crate::cell::state::RULES_OF_INTEGRITY => {
                 return Err(no(Code::Unauthorised, "naming an operator needs a proof"));
@@ -101,6 +104,12 @@ impl State {
         if let Some(retention) = self.bucket_retention() {
             let key = crate::cell::bucket::BucketRetention::KEY;
             hosting.annotations.insert(key.into(), annotation(codec::encode(&retention)));
+        }
+        if let Some(shards) = &self.shards {
+            hosting.annotations.insert(Shards::KEY.into(), annotation(codec::encode(shards)));
+        } else if self.keeps_shards() {
+            // Under earlier rules, any member could write this key.
+            hosting.annotations.remove(Shards::KEY);
         }
         if let Some(data) = self.published_data() {
             hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));

@@ -13,6 +13,7 @@ mod draining;
 mod hosting;
 mod data;
 mod bucket;
+mod shards;
 mod object_lock;
 mod authority;
 mod roles;
