@@ -6,7 +6,9 @@ pub use crate::workloads::container::runner;
 pub mod buckets {
     pub use bocage_container::BUCKET_HOST;
 
-    pub use crate::workloads::bucket::{INDEX_DISK_BYTES, POOL, ReplicaStatus, SIZE_VARIABLE, Status, keys};
+    pub use crate::workloads::bucket::{
+        HolderStatus, INDEX_DISK_BYTES, POOL, ReplicaStatus, SIZE_VARIABLE, ShardStatus, Status, keys,
+    };
 }
 
 /// Scheduled jobs.

@@ -6,7 +6,10 @@ use bocage_node::{
     durable,
     history::evidence::{EVIDENCE_BYTES_MAX, FullReport, Proof, fault_clause},
 };
-use bocage_protocol::{cell::state::RULES_OF_INTEGRITY, id::TenantId};
+use bocage_protocol::{
+    cell::{history::Location, state::RULES_OF_INTEGRITY},
+    id::TenantId,
+};
 use clap::{Args, Subcommand};
 
 use crate::{
@@ -171,7 +174,10 @@ fn shown(FullReport { report, erasures, faults, .. }: &FullReport) -> String {
         _ => "before which entries were dropped",
     };
     let erased = |node| erasures.iter().flatten().find(|it| it.node_id == node)?.erased.as_deref();
+    let has_deleted_shards = |site: &str| erasures.is_some() && site.ends_with(Location::OF_SHARDS);
     let rows = report.holders.iter().map(|it| {
+        let (open, erased) =
+            if has_deleted_shards(&it.site) { ("not reported", None) } else { ("still held", erased(it.node_id)) };
         [
             it.role.clone() + if it.intermittent { " (at times)" } else { "" },
             it.operator.clone(),
@@ -179,7 +185,7 @@ fn shown(FullReport { report, erasures, faults, .. }: &FullReport) -> String {
             it.site.clone(),
             it.node_id.short(),
             time(&it.from),
-            it.until.as_deref().or(erased(it.node_id)).map_or_else(|| "still held".into(), time),
+            it.until.as_deref().or(erased).map_or_else(|| open.into(), time),
         ]
     });
     let jurisdictions: BTreeSet<_> = report.holders.iter().map(|it| &it.jurisdiction[..]).collect();
@@ -204,6 +210,9 @@ fn shown(FullReport { report, erasures, faults, .. }: &FullReport) -> String {
             };
             format!("  {} (node {}) {state}", it.operator, it.node_id.short())
         }));
+    }
+    if report.holders.iter().any(|it| has_deleted_shards(&it.site)) {
+        lines.push("Holders of shards sign no confirmation. Only the members had the keys to them.".into());
     }
     lines.extend(report.single_operator.then(|| say::red(&format!("Note that {SINGLE_OPERATOR}."))));
     say::lines(&lines)

@@ -8,7 +8,11 @@ use futures::future::BoxFuture;
 use minicbor::{Decode, Encode};
 use s3s::s3_error;
 
-use crate::{Data, Message, Reply, Result, error, model::Extent};
+use crate::{
+    Data, Message, Reply, Result, error,
+    model::Extent,
+    shards::{Layout, ShardMessage},
+};
 
 /// Rows in one read or write of a cell.
 pub(crate) const ROWS_MAX: usize = 64;
@@ -83,13 +87,23 @@ pub trait Cell: Send + Sync + 'static {
 
     /// Must end in bounded time. `to` may be this node.
     fn send(&self, to: Node, message: Message) -> BoxFuture<'_, Result<Reply>>;
+
+    /// `None` while it is not known. Replicas then neither code nor release anything.
+    fn layout(&self) -> Option<Layout> {
+        None
+    }
+
+    /// Like [`Self::send`], to a holder or a replica.
+    fn send_about_shards(&self, _to: Node, _message: ShardMessage) -> BoxFuture<'_, Result<Reply>> {
+        Box::pin(async { Err(s3_error!(NotImplemented, "This cell has no shards.")) })
+    }
 }
 
 impl dyn Cell {
     /// The nearest intact copy. `None`: a quorum answered, and no node that answered has one.
     pub(crate) async fn fetch(&self, extent: Extent) -> Result<Option<Bytes>> {
         let Members { voters, learners } = self.members();
-        let mut answers = 0;
+        let (mut answers, mut shortage) = (0, None);
         for node in voters.iter().chain(&learners) {
             match self.send(*node, Message::Get(extent)).await {
                 Ok(Reply::Data(Data(data)))
@@ -98,10 +112,13 @@ impl dyn Cell {
                     return Ok(Some(data));
                 }
                 Ok(_) => answers += usize::from(voters.contains(node)),
-                Err(_) => {}
+                Err(error) => shortage = shortage.or(Some(error).filter(error::is_too_few_shards)),
             }
         }
-        if answers > voters.len() / 2 { Ok(None) } else { Err(error::unavailable("The bucket's nodes do not answer.")) }
+        if answers > voters.len() / 2 {
+            return Ok(None);
+        }
+        Err(shortage.unwrap_or_else(|| error::unavailable("The bucket's nodes do not answer.")))
     }
 
     pub(crate) async fn load(&self, extent: Extent) -> Result<Bytes> {

@@ -55,6 +55,19 @@ pub(crate) fn unexpected() -> Error {
     s3_error!(InternalError, "A node sent a reply of the wrong type.")
 }
 
+const TOO_FEW_SHARDS: &str = "Too few shards";
+
+pub(crate) fn too_few_shards(found: usize, needed: usize) -> Error {
+    unavailable(format_args!(
+        "{TOO_FEW_SHARDS} of this object are available: {found} of the {needed} needed. See `bocage bucket status`."
+    ))
+}
+
+/// Its code is the usual one, because clients retry by the code.
+pub(crate) fn is_too_few_shards(error: &Error) -> bool {
+    error.message().is_some_and(|it| it.starts_with(TOO_FEW_SHARDS))
+}
+
 pub(crate) fn is_full(error: &Error) -> bool {
     matches!(error.code().as_str(), "QuotaExceeded" | "InsufficientStorage")
 }

@@ -3,6 +3,7 @@
 //! ```text
 //!   HTTP ─► Endpoint ──Call──► Gateway ─┬─► Cell: the index's newest rows, and the root of its pages
 //!                                       └──Message──► a Replica on each voter: the chunks and pages
+//!                                                       └──ShardMessage──► a ShardStore on six holders: cold chunks
 //! ```
 //!
 //! The daemon supplies consensus and transport through [`Cell`] and [`Backend`].
@@ -13,6 +14,7 @@ mod client;
 mod gateway;
 mod replica;
 mod index;
+pub mod shards;
 mod cell;
 mod wire;
 mod model;
@@ -23,6 +25,7 @@ mod action;
 mod rights;
 mod policy;
 mod status;
+mod planted;
 pub mod archive;
 pub mod error;
 #[cfg(test)]
@@ -52,6 +55,8 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         api::fuzz(bytes),
         archive::is_record(bytes),
         replica::is_history(bytes),
+        wire::decode::<shards::ShardMessage>(bytes).is_ok(),
+        shards::Segment::decode(bytes).is_some_and(|it| it.piece(it.chunks().len() - 1).is_some()),
         index::Page::decode(&bytes.to_vec().into()).is_some(),
     ]
     .contains(&true)

@@ -45,7 +45,7 @@ pub struct Held {
     pub cell: String,
     /// The app's name.
     pub app: String,
-    /// `voter`, `learner`, or `past` for a removed member that has not been notified. Null without a replica.
+    /// `voter`, `learner`, `shards`, or `past` for a removed member that has not been notified. Null without a replica.
     pub replica: Option<String>,
     /// This node is the cell's leader.
     pub leads: bool,
@@ -146,6 +146,15 @@ async fn progress(control: &Control, local: Option<super::Local>) -> Result<Drai
     let Reply::Drained(mut shown) = ask(control, COMMAND_MAX, Command::Drained).await? else {
         return Err(unexpected());
     };
+    let shards = local.as_ref().map(|it| it.buckets.held_shards()).unwrap_or_default();
+    shown.stage = match shown.stage {
+        DrainStage::Not => DrainStage::Not,
+        // The shards that remain are of deleted buckets, or have been taken over.
+        _ if shown.held.is_empty() && shards.is_empty() => DrainStage::Empty,
+        DrainStage::Empty => DrainStage::Draining,
+        DrainStage::Spared if shards.iter().any(|it| !it.is_whole) => DrainStage::Refused,
+        stage => stage,
+    };
     // A volume's group follows its cell, so it may need this node a little longer.
     if let Some(Ok(runner)) = local.as_ref().map(|it| it.containers.runner())
         && shown.stage == DrainStage::Empty
@@ -153,7 +162,17 @@ async fn progress(control: &Control, local: Option<super::Local>) -> Result<Drai
     {
         shown.stage = DrainStage::Draining;
     }
-    Ok(Drain::of(*shown))
+    let mut drain = Drain::of(*shown);
+    drain.held.extend(shards.into_iter().map(|it| Held {
+        cell: it.cell.to_string(),
+        app: it.app,
+        replica: Some("shards".into()),
+        leads: false,
+        instances: 0,
+        rules: bocage_protocol::cell::state::RULES_OF_INDEX_2,
+        survives: it.is_whole,
+    }));
+    Ok(drain)
 }
 
 /// Get this node's drain progress.

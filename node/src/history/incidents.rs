@@ -7,6 +7,7 @@ use bocage_protocol::{
         data::FULL_PERCENT,
         history::{Incident, Location},
         rollout::Revision,
+        shards::HolderFault,
     },
     id::NodeId,
     identity::Signed,
@@ -80,6 +81,15 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
                 to disk. See `bocage bucket status`";
             (WARNING, format!("The bucket's index has used {percent}% of its room in memory. {advice}."))
         }
+        Incident::HolderAdded { at, replaces: None } => (INFO, format!("{} holds shards of the bucket.", place(at))),
+        Incident::HolderAdded { at, replaces: Some((old, fault)) } => {
+            let level = if *fault >= HolderFault::Unreachable { WARNING } else { INFO };
+            (level, format!("{} takes over the shards of {}, which {}.", place(at), place(old), holder_fault(*fault)))
+        }
+        Incident::HolderRemoved { at, fault } => {
+            let why = fault.map(|it| format!(": it {}", holder_fault(it))).unwrap_or_default();
+            (INFO, format!("{} no longer holds shards of the bucket{why}.", place(at)))
+        }
         Incident::RetentionSet { period, purged } => {
             let kept = match period.as_secs() {
                 0 => "no snapshots".into(),
@@ -126,6 +136,18 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         _ => return None,
     };
     Some((incident.kind(), level, message))
+}
+
+pub(super) const fn holder_fault(fault: HolderFault) -> &'static str {
+    match fault {
+        HolderFault::Leaving => "is leaving",
+        HolderFault::Misplaced => "does not meet the bucket's placement",
+        HolderFault::Full => "has no room",
+        HolderFault::Unreachable => "is not responding",
+        HolderFault::Missing => "has lost shards",
+        HolderFault::Altered => "has returned altered shards",
+        _ => "is faulty",
+    }
 }
 
 fn signed(statement: &Signed<Takedown>) -> Option<String> {

@@ -28,7 +28,7 @@ pub struct HostedApp {
     pub domains: Vec<String>,
     /// `component`, `site`, `container` or `bucket`.
     pub kind: String,
-    /// `leader`, `voter` or `learner`. Null without a replica.
+    /// `leader`, `voter` or `learner`, or `shards` for a holder of a bucket's cold data. Null without a replica.
     pub replica: Option<String>,
     /// The state of each: `starting`, `running`, `stopping` or `failed`.
     pub instances: Vec<String>,
@@ -74,7 +74,33 @@ pub struct Measured {
 impl Hoster {
     /// Sorted by tenant and name.
     pub(crate) async fn hosted(&self) -> Result<Vec<HostedApp>, Refusal> {
-        self.list(self.descriptions().await?).await
+        let (mut hosted, roll) = (self.list(self.descriptions().await?).await?, self.roll().await?);
+        let conditions = self.host.conditions.borrow();
+        hosted.extend(self.workloads.buckets.held_shards().into_iter().map(|it| HostedApp {
+            app: it.app,
+            cell: it.cell.to_string(),
+            tenant_id: it.tenant.to_string(),
+            tenant_alias:
+                roll.aliases.iter().find(|(_, alias)| alias.holder == it.tenant).map(|(name, _)| name.clone()),
+            domains: Vec::new(),
+            kind: Kind::Bucket.name().into(),
+            replica: Some("shards".into()),
+            instances: Vec::new(),
+            reserved: Amounts { disk_bytes: it.stored_bytes, ..Amounts::default() },
+            used: Measured {
+                cpu_micros: Some(0),
+                memory_bytes: Some(0),
+                release_bytes: 0,
+                volume_bytes: Some(0),
+                object_bytes: it.stored_bytes,
+            },
+            traffic: Some(Transfer::default()),
+            eviction: conditions.objection(it.tenant, it.cell).map(Into::into),
+            evictable: true,
+            kept_until_ms: None,
+        }));
+        hosted.sort_by(|a, b| (&a.tenant_id, &a.app).cmp(&(&b.tenant_id, &b.app)));
+        Ok(hosted)
     }
 
     /// The deleted apps whose data this node still keeps.

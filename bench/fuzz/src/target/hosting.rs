@@ -200,6 +200,9 @@ fn bucket_seeds() -> Seeds {
         "Resource": "arn:aws:s3:::bucket/a*"}}"#;
     let form = b"--b\r\nContent-Disposition: form-data; name=\"AWSAccessKeyId\"\r\n\r\nBK\r\n\
         --b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a\"\r\n\r\n";
+    let (id, check) = ([&b"\x58\x20"[..], &[7; 32]].concat(), b"\x48checksum");
+    let segment =
+        [&b"\x85\x01\x00"[..], &id, b"\x86", &id.repeat(6), b"\x81\x83", &id, b"\x01\x86", &check.repeat(6)].concat();
     let chunked = b"2\r\nab\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n";
     let signed = b"acl\nx-amz-date: 19700101T000000Z\nx-amz-content-sha256: 0\nauthorization: AWS4-HMAC-SHA256 \
         Credential=BK/19700101/US/s3/aws4_request,SignedHeaders=host,Signature=00";
@@ -209,6 +212,8 @@ fn bucket_seeds() -> Seeds {
         ("chunked", chunked),
         ("signed", signed),
         ("put", b"\x82\x00\x81\x41a"),
+        ("page", b"\x82\x00\x81\x82\x41a\x41b"),
+        ("segment", &segment),
     ]);
     assert!(seeds.iter().all(|(_, bytes)| bocage_s3::fuzz(bytes)));
     seeds.push(("key".into(), format!("BK{}PHOTOS", "A".repeat(62)).into()));

@@ -1,12 +1,12 @@
 //! `bocage bucket create` and `update`. A bucket is deployed like an app, with a release that only holds settings.
 
-use std::time::Duration;
+use std::{str::FromStr, time::Duration};
 
 use bocage_blob::{Builder, Owner};
 use bocage_node::hosting::buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE};
 use bocage_protocol::{
     capacity::Capabilities,
-    cell::{Release, TenantAction, rollout::Intent},
+    cell::{Release, TenantAction, rollout::Intent, shards::COLD_AFTER_VARIABLE},
     placement::{HttpPolicy, Policy},
 };
 use clap::Args;
@@ -15,7 +15,7 @@ use super::{Account, keys, storage::Storage};
 use crate::{
     failure::{Exit, Failure},
     manifest,
-    quantity::Bytes,
+    quantity::{Bytes, Time},
     upload::Content,
     verb::{deploy, domains::report},
 };
@@ -38,6 +38,24 @@ pub(crate) struct Settings {
     /// Accept fewer than three copies while the mesh has too few operators; =false turns it off again
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(super) allow_degraded: Option<bool>,
+    /// Keep objects older than this, such as 30d, as encrypted shards at half the size; off returns to three copies
+    #[arg(long, value_name = "AGE")]
+    pub(super) cold_after: Option<ColdAfter>,
+}
+
+/// `None` for `off`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ColdAfter(pub(super) Option<Duration>);
+
+impl FromStr for ColdAfter {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if ["off", "never", "none"].iter().any(|word| text.trim().eq_ignore_ascii_case(word)) {
+            return Ok(Self(None));
+        }
+        text.parse().map(|Time(age)| Self(Some(age))).map_err(|error| format!("{error}; or write off"))
+    }
 }
 
 impl Settings {
@@ -45,6 +63,7 @@ impl Settings {
         let name = &self.name;
         let pool = account.check_name(name).await?;
         let storage = self.found(account).await?;
+        self.explain_coding(account);
         let (id, secret) = storage.add_key(name, "default", false, None).await?;
         keys::show(
             account.control.say,
@@ -56,6 +75,15 @@ impl Settings {
         match pool {
             Some(pool) => keys::link(&pool, &[storage]).await,
             None => Ok(()),
+        }
+    }
+
+    fn explain_coding(&self, account: Account<'_>) {
+        if let Some(ColdAfter(Some(_))) = self.cold_after {
+            account.control.say.step(format!(
+                "Coding needs seven operators at seven sites in the bucket's home. Check with: bocage bucket status {}",
+                self.name
+            ));
         }
     }
 
@@ -95,9 +123,9 @@ impl Settings {
 
     pub(super) async fn update(self, account: Account<'_>) -> Result<(), Failure> {
         let (Account { control, tenant }, name) = (account, &self.name);
-        if self.home.is_empty() && self.size.is_none() && self.allow_degraded.is_none() {
+        if self.home.is_empty() && self.size.is_none() && self.allow_degraded.is_none() && self.cold_after.is_none() {
             return Err(Failure::new(Exit::Usage, "bucket", "there is nothing to change")
-                .next("pass --home or --size, or --allow-degraded"));
+                .next("pass --home or --size, or --allow-degraded or --cold-after"));
         }
         let storage = account.bucket(name).await?;
         if storage.app != *name {
@@ -111,6 +139,7 @@ impl Settings {
         let release = self.applied_to(control.current_release(storage.cell).await?)?;
         let applied = control.submit(storage.cell, &tenant.command(Some(storage.cell), release)).await?;
         storage.settle().await?;
+        self.explain_coding(account);
         control.say.done(&applied, format!("Updated {name}. To see its copies, run: bocage bucket status {name}"));
         Ok(())
     }
@@ -119,9 +148,13 @@ impl Settings {
         if !self.home.is_empty() {
             release.policy.home = manifest::home_flag(&self.home)?;
         }
-        if let Some(Bytes(size)) = self.size {
-            release.env = Vec::from_iter((size > 0).then(|| (SIZE_VARIABLE.into(), size.to_string())));
+        let size = self.size.map(|Bytes(size)| (SIZE_VARIABLE, Some(size).filter(|size| *size > 0)));
+        let cold_after = self.cold_after.map(|ColdAfter(age)| (COLD_AFTER_VARIABLE, age.map(|it| it.as_secs())));
+        for (name, value) in size.into_iter().chain(cold_after) {
+            release.env.retain(|(other, _)| other != name);
+            release.env.extend(value.map(|value| (name.into(), value.to_string())));
         }
+        release.env.sort();
         release.policy.allow_degraded = self.allow_degraded.unwrap_or(release.policy.allow_degraded);
         release.policy.replica.disk_bytes = INDEX_DISK_BYTES;
         Ok(TenantAction::Release(Box::new(release)))

@@ -124,9 +124,15 @@ impl Create {
                     .next(format!("move those keys' buckets with: bocage bucket update {POOL} --home CODES")));
             }
             None => {
-                Settings { name: POOL.into(), home: self.home, size: None, allow_degraded: Some(self.allow_degraded) }
-                    .found(account)
-                    .await?
+                Settings {
+                    name: POOL.into(),
+                    home: self.home,
+                    size: None,
+                    allow_degraded: Some(self.allow_degraded),
+                    cold_after: None,
+                }
+                .found(account)
+                .await?
             }
         };
         let (id, key) = (

@@ -31,7 +31,7 @@ pub(crate) enum Bucket {
         /// The bucket's name
         name: String,
     },
-    /// Move a bucket to other jurisdictions, or change its size limit
+    /// Move a bucket to other jurisdictions, or change its size limit or its coding
     Update(create::Settings),
     /// Create, list and revoke access keys
     #[command(subcommand)]

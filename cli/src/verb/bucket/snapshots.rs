@@ -155,7 +155,8 @@ impl Restore {
         let home =
             if self.home.is_empty() { old.home.iter().map(ToString::to_string).collect() } else { self.home.clone() };
         let allow_degraded = Some(self.allow_degraded || old.allow_degraded);
-        let storage = Settings { name: to.clone(), home, size: None, allow_degraded }.found(account).await?;
+        let storage =
+            Settings { name: to.clone(), home, size: None, allow_degraded, cold_after: None }.found(account).await?;
 
         let (operator, taken) = (say::printable(&held.operator), say::time(held.snapshot.time_ms));
         control.say.step(format!("Restoring {operator}'s snapshot of {taken}."));

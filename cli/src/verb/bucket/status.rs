@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bocage_node::hosting::buckets::ReplicaStatus;
+use bocage_node::hosting::buckets::{ReplicaStatus, ShardStatus};
 use bocage_s3::Summary;
 use serde::Serialize;
 
@@ -22,6 +22,8 @@ struct Shown {
     region: &'static str,
     size_limit_bytes: Option<u64>,
     replicas: Vec<ReplicaStatus>,
+    shards: Option<ShardStatus>,
+    index_problem: Option<String>,
 }
 
 async fn read(storage: &Storage<'_>, prefix: &str) -> Result<Vec<Shown>, Failure> {
@@ -34,6 +36,8 @@ async fn read(storage: &Storage<'_>, prefix: &str) -> Result<Vec<Shown>, Failure
         region: bocage_s3::REGION,
         size_limit_bytes: status.size_limit_bytes,
         replicas: status.replicas.clone(),
+        shards: status.shards.clone(),
+        index_problem: status.index_problem.clone(),
     };
     Ok(status.buckets.into_iter().map(show).collect())
 }
@@ -47,8 +51,10 @@ pub(super) async fn list(account: Account<'_>) -> Result<(), Failure> {
         }
     }
     all.sort_by(|a, b| a.summary.bucket.cmp(&b.summary.bucket));
-    let rows = all.iter().map(|Shown { summary, replicas, endpoint, .. }| {
-        let copies = format!("{}/{}", replicas.iter().filter(|it| it.state == "complete").count(), replicas.len());
+    let rows = all.iter().map(|Shown { summary, replicas, endpoint, shards, .. }| {
+        let complete = replicas.iter().filter(|it| it.state == "complete").count();
+        let shards = shards.as_ref().and_then(|it| it.fewest).map(|fewest| format!(", shards {fewest}/6"));
+        let copies = format!("{complete}/{}{}", replicas.len(), shards.unwrap_or_default());
         [
             say::printable(&summary.bucket),
             summary.objects.to_string(),
@@ -72,6 +78,12 @@ pub(super) async fn show(account: Account<'_>, name: &str) -> Result<(), Failure
     for (at, problem) in found.replicas.iter().filter_map(|it| Some((&it.operator, it.snapshot_problem.as_ref()?))) {
         say::warning(say::printable(&format!("the copy at {at}: {problem}")));
     }
+    let index = found
+        .index_problem
+        .map(|it| format!("the last attempt to move the index to disk failed, and is being repeated: {it}"));
+    for problem in index.into_iter().chain(found.shards.and_then(|it| it.problem)) {
+        say::warning(say::printable(&problem));
+    }
     Ok(())
 }
 
@@ -94,17 +106,35 @@ impl Shown {
             format!("Versioning   {versioning}{}\n", if *object_lock { ", with object lock" } else { "" }),
         ];
         let rows = self.replicas.iter().map(|it| {
+            let known = |text| if it.state == "unreachable" { "-".into() } else { text };
             [
                 say::short(&it.node_id),
                 it.operator.clone(),
                 it.jurisdiction.clone(),
                 it.state.clone(),
-                say::in_bytes(it.stored_bytes),
-                it.missing_chunks.to_string(),
+                known(say::in_bytes(it.stored_bytes)),
+                known(it.missing_chunks.to_string()),
             ]
         });
-        say::printable(
-            &(say::lines(&facts) + &say::table(["NODE", "OPERATOR", "IN", "COPY", "ON DISK", "LOST CHUNKS"], rows)),
-        )
+        let copies = say::table(["NODE", "OPERATOR", "IN", "COPY", "ON DISK", "LOST CHUNKS"], rows);
+        say::printable(&[say::lines(&facts), copies, self.shards.as_ref().map(shards).unwrap_or_default()].concat())
     }
+}
+
+fn shards(status: &ShardStatus) -> String {
+    let age = status.cold_after_seconds.map(|seconds| say::duration(Duration::from_secs(seconds)));
+    let rule = age.map_or("off, and returning to three copies".into(), |age| format!("objects older than {age}"));
+    let [coded, stored] = [status.coded_bytes, status.stored_bytes].map(say::in_bytes);
+    let none = if status.cold_after_seconds.is_some() { "none; it takes 64 MiB of cold objects" } else { "none" };
+    let amount = status.fewest.map_or(none.into(), |fewest| {
+        format!("{coded} in {stored} of shards; {fewest} of 6 are available, and 4 are needed")
+    });
+    let facts = format!("\nCoding       {rule}\nCoded        {amount}\n");
+    if status.holders.is_empty() {
+        return facts;
+    }
+    let rows = status.holders.iter().map(|it| {
+        [it.slot.to_string(), say::short(&it.node_id), it.operator.clone(), it.jurisdiction.clone(), it.state.clone()]
+    });
+    format!("{facts}\n{}", say::table(["SLOT", "NODE", "OPERATOR", "IN", "SHARDS"], rows))
 }

@@ -112,7 +112,8 @@ impl How {
 fn progress(held: &[Held]) -> String {
     let count = |what: &dyn Fn(&Held) -> bool| held.iter().filter(|held| what(held)).count();
     let votes = count(&|held| held.replica.as_deref() == Some("voter"));
-    let (others, led) = (count(&|held| held.replica.is_some()) - votes, count(&|held| held.leads));
+    let shards = count(&|held| held.replica.as_deref() == Some("shards"));
+    let (others, led) = (count(&|held| held.replica.is_some()) - votes - shards, count(&|held| held.leads));
     let instances: usize = held.iter().map(|held| held.instances).sum();
     let old = count(&|held| held.rules < 3);
     let mut text = format!(
@@ -122,6 +123,9 @@ fn progress(held: &[Held]) -> String {
         say::counted(others, "other replica"),
         say::counted(instances, "instance")
     );
+    if shards > 0 {
+        let _ = write!(text, ", shards of {}", say::counted(shards, "bucket"));
+    }
     if old > 0 {
         let _ = write!(text, "; {} whose members have not all reported support for draining", say::counted(old, "app"));
     }

@@ -2,6 +2,7 @@
 
 mod backups;
 mod buckets;
+mod shards;
 mod bucket_history;
 mod forged_bills;
 mod compose;

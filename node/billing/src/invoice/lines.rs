@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use bocage_protocol::{
-    cell::billing::{Amount, Item, Line, Statement},
+    cell::{
+        billing::{Amount, Item, Line, Statement},
+        shards::Shards,
+    },
     resources::Currency,
 };
 use serde::{Deserialize, Serialize};
@@ -43,7 +46,8 @@ pub(super) fn positions(
         let (tariff, app) = (&line.tariff, plain(&statement.app));
         unify(&mut Some(currency), tariff.currency)?;
         // The price of storage changes with every MiB, so it gets one line at its mean price.
-        let price = (tariff.item != Item::Storage.name()).then_some(tariff.price_per_hour_micro);
+        let price =
+            (![Item::Storage.name(), Shards::ITEM].contains(&&*tariff.item)).then_some(tariff.price_per_hour_micro);
         let (position, weight) = sums.entry((app.clone(), None, plain(&tariff.item), price)).or_default();
         add(&mut position.duration_ms, line.duration_ms)?;
         add(&mut position.exact_micros, line.amount_micros)?;

@@ -4,9 +4,13 @@ use std::time::Duration;
 
 /// New rows that start a flush. A bucket that never has this much stays in the cell, as older nodes expect.
 const FLUSH_BYTES_MIN: u64 = 4 << 20;
+/// The same after the first flush. A snapshot of the cell briefly takes several times its rows in memory.
+const LATER_FLUSH_BYTES_MIN: u64 = 2 << 20;
 /// The same close to the limit of the cell's rows.
 const URGENT_FLUSH_BYTES_MIN: u64 = 256 << 10;
-/// New rows beyond which writes are delayed, and pages no longer wait for a voter that has failed to store them.
+/// New rows beyond which writes are delayed while flushes succeed.
+const UNDELAYED_BYTES_MAX: u64 = 4 << 20;
+/// The same after a failure. Beyond it, pages no longer wait for a voter that has failed to store them.
 const BACKLOG_BYTES_MAX: u64 = 12 << 20;
 /// For each MiB beyond that.
 const DELAY_PER_MIB: Duration = Duration::from_millis(20);
@@ -20,6 +24,7 @@ pub(super) struct Backlog {
     /// The least that this gateway has seen there, but at least `resident`. Rows that it found delay no write.
     floor: Option<u64>,
     is_flushing: bool,
+    has_flushed: bool,
     has_failed: bool,
     /// The current flush does not wait for every voter.
     pub(super) accepts_quorum: bool,
@@ -38,6 +43,7 @@ impl Backlog {
     /// `resident` is `None` after a failure.
     pub(super) fn end_flush(&mut self, resident: Option<u64>) {
         (self.is_flushing, self.has_failed) = (false, resident.is_none());
+        self.has_flushed |= resident.is_some();
         self.resident = resident.unwrap_or(self.resident);
         self.floor = self.floor.max(resident);
     }
@@ -45,7 +51,8 @@ impl Backlog {
     /// A flush reads the resident rows too, so the more there are, the rarer it is.
     pub(super) fn is_due(&self, limit: u64) -> bool {
         let room = limit.saturating_sub(self.resident) / 2;
-        self.new_bytes() >= (self.resident / 4).max(FLUSH_BYTES_MIN).min(room).max(URGENT_FLUSH_BYTES_MIN)
+        let least = if self.has_flushed { LATER_FLUSH_BYTES_MIN } else { FLUSH_BYTES_MIN };
+        self.new_bytes() >= (self.resident / 4).max(least).min(room).max(URGENT_FLUSH_BYTES_MIN)
     }
 
     /// Whether locks that have expired since could have made enough rows movable.
@@ -59,7 +66,8 @@ impl Backlog {
     }
 
     pub(super) fn delay(&self) -> Duration {
-        let excess = self.bytes.saturating_sub(self.floor.unwrap_or(0)).saturating_sub(BACKLOG_BYTES_MAX);
+        let allowed = if self.has_failed { BACKLOG_BYTES_MAX } else { UNDELAYED_BYTES_MAX.max(self.resident / 4) };
+        let excess = self.bytes.saturating_sub(self.floor.unwrap_or(0)).saturating_sub(allowed);
         DELAY_PER_MIB * if self.is_flushing { u32::try_from(excess >> 20).unwrap_or(0) } else { 0 }
     }
 
@@ -85,7 +93,8 @@ mod tests {
 
     #[test]
     fn a_flush_is_due_before_the_limit_however_much_is_resident() {
-        for (resident, not_yet, due) in [(0, 3, 4), (32, 39, 40), (56, 57, 58)] {
+        assert_eq!([3, 4].map(|it| after_flush(None, it * MIB).is_due(60 * MIB)), [false, true]);
+        for (resident, not_yet, due) in [(0, 1, 2), (32, 39, 40), (56, 57, 58)] {
             let is_due = |bytes| after_flush(Some(resident * MIB), bytes * MIB).is_due(60 * MIB);
             assert_eq!([not_yet, due].map(is_due), [false, true], "{resident} MiB resident");
         }
@@ -93,8 +102,9 @@ mod tests {
 
     #[test]
     fn only_new_rows_that_a_flush_is_moving_delay_writes() {
-        assert_eq!(after_flush(Some(0), 12 * MIB).delay(), Duration::ZERO);
-        assert_eq!(after_flush(Some(0), 14 * MIB).delay(), DELAY_PER_MIB * 2);
+        assert_eq!(after_flush(Some(0), 4 * MIB).delay(), Duration::ZERO);
+        assert_eq!(after_flush(Some(0), 6 * MIB).delay(), DELAY_PER_MIB * 2);
+        assert_eq!(after_flush(None, 14 * MIB).delay(), DELAY_PER_MIB * 2);
         assert_eq!(after_flush(Some(40 * MIB), 50 * MIB).delay(), Duration::ZERO);
         assert_eq!(Backlog { is_flushing: false, ..after_flush(None, 50 * MIB) }.delay(), Duration::ZERO);
         let mut migrating = Backlog { is_flushing: true, ..Backlog::default() };

@@ -75,7 +75,13 @@ impl Gateway {
         self.has_garbage.store(true, SeqCst);
         lock(&self.page_pins).clear();
         lock(&self.backlog).end_flush(result.as_ref().ok().copied());
+        *lock(&self.flush_problem) = result.as_ref().err().map(|it| it.message().unwrap_or_default().into());
         result.map(drop)
+    }
+
+    /// Why the last attempt to move the index to disk has failed, if it has.
+    pub fn flush_problem(&self) -> Option<String> {
+        lock(&self.flush_problem).clone()
     }
 
     /// Returns the bytes that had to stay.

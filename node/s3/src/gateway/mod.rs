@@ -84,6 +84,7 @@ pub struct Gateway {
     backlog_grew: Notify,
     /// A row has changed since the last flush began, and the pages may have an older state of it.
     has_stale_pages: AtomicBool,
+    flush_problem: Mutex<Option<String>>,
     flushing: tokio::sync::Mutex<()>,
     /// The pages that a flush has stored but not published.
     page_pins: Mutex<Vec<Extent>>,
@@ -103,7 +104,7 @@ impl Gateway {
         let (queue, jobs) = mpsc::channel(QUEUED_MAX);
         let (limits, sessions, hints, settled, has_garbage, rules_changed, upload_ended) = Default::default();
         let (evictions, evicted) = mpsc::channel(1);
-        let (backlog, backlog_grew, flushing, page_pins, warnings) = Default::default();
+        let (backlog, backlog_grew, flush_problem, flushing, page_pins, warnings) = Default::default();
         let this = Arc::new(Self {
             index: Index::new(cell.clone(), Reader::of_cell(cell.clone(), GATEWAY_CACHE_BYTES_MAX)),
             cell,
@@ -120,6 +121,7 @@ impl Gateway {
             backlog,
             backlog_grew,
             has_stale_pages: false.into(),
+            flush_problem,
             flushing,
             page_pins,
             warnings,

@@ -18,6 +18,7 @@ use crate::{
     error,
     index::{self, Found},
     model::{self, Pages, Root, Usage},
+    planted::Bug,
     wire::{self, Stored},
 };
 
@@ -97,7 +98,7 @@ impl<'a> Transaction<'a> {
         }
         let versions = self.versioned(rows.iter().map(|(row, _)| row.clone()).collect()).await?;
         for ((row, flushed), version) in rows.iter().zip(versions) {
-            if version == Some(*flushed) {
+            if version == Some(*flushed) || Bug::BlindEviction.is_planted() {
                 self.stage(row.clone(), None).await?;
             }
         }
@@ -163,7 +164,7 @@ impl<'a> Transaction<'a> {
     }
 
     pub(super) async fn remove(&mut self, row: Row) -> Result {
-        if !row.is_paged() || self.pages().await?.is_none() {
+        if !row.is_paged() || self.pages().await?.is_none() || Bug::NoTombstone.is_planted() {
             return self.stage(row, None).await;
         }
         // Even a row that is not in the pages needs a tombstone, because a flush may be taking it there.

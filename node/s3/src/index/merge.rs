@@ -41,6 +41,8 @@ pub(crate) struct Merge<'a> {
     levels: Vec<Level>,
     last_key: Option<Bytes>,
     written: Vec<(Extent, Bytes)>,
+    /// The old pages above the leaves that the new tree does not share.
+    replaced: Vec<Extent>,
     is_finished: bool,
 }
 
@@ -62,6 +64,7 @@ impl<'a> Merge<'a> {
             levels: Vec::new(),
             last_key: None,
             written: Vec::new(),
+            replaced: Vec::new(),
             is_finished: false,
         }
     }
@@ -77,8 +80,10 @@ impl<'a> Merge<'a> {
         Ok(self.written.drain(..count.min(self.written.len())).collect())
     }
 
+    /// Also drops the pages that it has replaced from the reader's cache.
     pub(crate) fn into_pages(self) -> Pages {
         assert!(self.is_finished && self.written.is_empty(), "a tree is used only after all its pages are taken");
+        self.reader.forget_branches(&self.replaced);
         self.pages
     }
 
@@ -94,18 +99,19 @@ impl<'a> Merge<'a> {
         self.prefetch().await;
         let page = self.reader.open(&link).await?.ok_or_else(lost)?;
         if page.height > 0 {
-            self.unread.extend(page.entries.iter().rev().map(|entry| page.link(entry)));
+            self.replaced.push(link.extent);
+            self.unread.extend(page.links().rev());
             return Ok(());
         }
-        for (key, value) in &page.entries {
-            self.insert_while(|new| new < key)?;
-            if self.edits.front().is_some_and(|(new, _)| new == key) {
+        for (key, value) in page.entries() {
+            self.insert_while(|new| *new < key)?;
+            if self.edits.front().is_some_and(|(new, _)| *new == key) {
                 self.pages.rows = self.pages.rows.saturating_sub(1);
                 self.pages.bytes = self.pages.bytes.saturating_sub((key.len() + value.len()) as u64);
-                self.insert_while(|new| new == key)?;
+                self.insert_while(|new| *new == key)?;
             } else {
-                self.advance(key)?;
-                self.push(0, (key.clone(), value.clone()));
+                self.advance(&key)?;
+                self.push(0, (key, value));
             }
         }
         Ok(())
@@ -189,20 +195,20 @@ impl<'a> Merge<'a> {
     }
 
     fn write(&mut self, height: u8, bytes: usize) {
-        let (level, mut page) = (self.level(height), Page { height, entries: Vec::new() });
+        let (level, mut entries) = (self.level(height), Vec::new());
         let left = level.bytes.saturating_sub(bytes);
         // With one link in each page, the levels would never narrow to a root.
-        while (level.bytes > left || (height > 0 && page.entries.len() < 2))
+        while (level.bytes > left || (height > 0 && entries.len() < 2))
             && let Some(entry) = level.entries.pop_front()
         {
             level.bytes -= size(&entry);
-            page.entries.push(entry);
+            entries.push(entry);
         }
-        let data = page.encode();
+        let data = Page::encode(height, &entries);
         let extent = Extent::of(self.owner, &data);
         self.written.push((extent, data));
         // A copy, so that the key does not keep the old page that it came from in memory.
-        self.push(height + 1, (Bytes::copy_from_slice(page.last_key()), wire::encode(&extent)));
+        self.push(height + 1, (Bytes::copy_from_slice(&entries[entries.len() - 1].0), wire::encode(&extent)));
     }
 }
 

@@ -1,5 +1,7 @@
 //! One immutable page of the index's B+tree, stored as a chunk.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use minicbor::{Decode, Encode, bytes::ByteSlice};
 
@@ -14,8 +16,15 @@ pub(crate) type Entry = (Bytes, Bytes);
 pub(crate) struct Page {
     /// 0 for a leaf.
     pub(crate) height: u8,
-    /// Not empty, and in ascending order.
-    pub(crate) entries: Vec<Entry>,
+    data: Bytes,
+    /// Where each entry's key and value are in `data`. Not empty, and in the order of the keys.
+    spans: Box<[[Span; 2]]>,
+}
+
+#[derive(Clone, Copy)]
+struct Span {
+    start: u32,
+    length: u32,
 }
 
 /// A page, and what its parent requires of it.
@@ -35,32 +44,59 @@ struct EncodedPage<'a> {
 }
 
 impl Page {
-    pub(super) fn encode(&self) -> Bytes {
-        let entries = self.entries.iter().map(|(key, value)| (key[..].into(), value[..].into())).collect();
-        wire::encode(&EncodedPage { height: self.height, entries })
+    pub(super) fn encode(height: u8, entries: &[Entry]) -> Bytes {
+        let entries = entries.iter().map(|(key, value)| (key[..].into(), value[..].into())).collect();
+        wire::encode(&EncodedPage { height, entries })
     }
 
-    /// The entries share `data`.
     pub(crate) fn decode(data: &Bytes) -> Option<Self> {
         let EncodedPage { height, entries } = minicbor::decode(data).ok()?;
         let is_sound = height <= HEIGHT_MAX && !entries.is_empty() && entries.is_sorted_by(|a, b| a.0[..] < b.0[..]);
-        let entries = entries.into_iter().map(|(key, value)| (data.slice_ref(key), data.slice_ref(value)));
-        is_sound.then(|| Self { height, entries: entries.collect() })
+        let mut spans = Vec::with_capacity(entries.len());
+        for (key, value) in entries {
+            spans.push([Span::of(key, data)?, Span::of(value, data)?]);
+        }
+        is_sound.then(|| Self { height, data: data.clone(), spans: spans.into() })
     }
 
-    pub(crate) fn last_key(&self) -> &Bytes {
-        &self.entries[self.entries.len() - 1].0
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.data.len() + size_of_val(&*self.spans)
     }
 
-    /// The entries from this key on.
-    pub(super) fn from(&self, key: &[u8]) -> &[Entry] {
-        &self.entries[self.entries.partition_point(|entry| entry.0 < key)..]
+    pub(super) fn last_key(&self) -> &[u8] {
+        &self.data[self.spans[self.spans.len() - 1][0].range()]
+    }
+
+    pub(crate) fn entries(&self) -> impl DoubleEndedIterator<Item = Entry> + ExactSizeIterator {
+        self.from(&[])
+    }
+
+    /// The entries from this key on. They share the page's memory.
+    pub(super) fn from(&self, key: &[u8]) -> impl DoubleEndedIterator<Item = Entry> + ExactSizeIterator + use<'_> {
+        let first = self.spans.partition_point(|[other, _]| &self.data[other.range()] < key);
+        self.spans[first..].iter().map(|spans| spans.map(|it| self.data.slice(it.range())).into())
     }
 
     /// For an entry of a page above the leaves. An extent that does not decode leads to a page that is lost.
-    pub(crate) fn link(&self, (last, extent): &Entry) -> Link {
-        let extent = Extent { depth: 0, ..wire::decode(extent).unwrap_or_default() };
-        Link { extent, place: Some((self.height - 1, last.clone())) }
+    pub(super) fn link(&self, (last, extent): Entry) -> Link {
+        let extent = Extent { depth: 0, ..wire::decode(&extent).unwrap_or_default() };
+        Link { extent, place: Some((self.height - 1, last)) }
+    }
+
+    /// For a page above the leaves.
+    pub(crate) fn links(&self) -> impl DoubleEndedIterator<Item = Link> {
+        self.entries().map(|entry| self.link(entry))
+    }
+}
+
+impl Span {
+    fn of(part: &[u8], whole: &[u8]) -> Option<Self> {
+        let start = part.as_ptr().addr().checked_sub(whole.as_ptr().addr())?;
+        Some(Self { start: start.try_into().ok()?, length: part.len().try_into().ok()? })
+    }
+
+    const fn range(self) -> Range<usize> {
+        self.start as usize..self.start as usize + self.length as usize
     }
 }
 

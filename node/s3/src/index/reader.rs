@@ -4,24 +4,30 @@ use std::sync::{Arc, Mutex};
 
 use bocage_task::lock;
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use hashlink::LruCache;
 use s3s::s3_error;
 
 use super::page::{Entry, Link, Page};
 use crate::{Cell, Error, Result, cell::PAGE_BYTES_MAX, model::Extent};
 
-/// The decoded pages that a gateway keeps: all above the leaves for about three million objects.
+/// The decoded pages that a gateway keeps: all above the leaves for about four million objects.
 pub(crate) const GATEWAY_CACHE_BYTES_MAX: usize = 16 << 20;
 /// The same for a scan, which needs only the path to its place.
 pub(crate) const SCAN_CACHE_BYTES_MAX: usize = 2 << 20;
+/// The part of a cache that is for leaves: enough for those of one commit, flush and listing.
+const LEAF_CACHE_BYTES_MAX: usize = 2 << 20;
+
+/// Leaves that a range fetches together.
+const READ_AHEAD_MAX: usize = 16;
 
 type Fetch = dyn Fn(Extent) -> BoxFuture<'static, Result<Option<Bytes>>> + Send + Sync;
 
 pub(crate) struct Reader {
     /// `None` if no node has the chunk.
     fetch: Box<Fetch>,
-    cache: Mutex<Cache>,
+    /// For leaves, and for the pages above them, which a scan or reads of random keys must not displace.
+    caches: Mutex<[Cache; 2]>,
 }
 
 struct Cache {
@@ -50,8 +56,9 @@ impl Reader {
         cache_bytes: usize,
         fetch: impl Fn(Extent) -> BoxFuture<'static, Result<Option<Bytes>>> + Send + Sync + 'static,
     ) -> Self {
-        let cache = Cache { pages: LruCache::new_unbounded(), free_bytes: cache_bytes.cast_signed() };
-        Self { fetch: Box::new(fetch), cache: cache.into() }
+        let cache = |bytes: usize| Cache { pages: LruCache::new_unbounded(), free_bytes: bytes.cast_signed() };
+        let leaves = LEAF_CACHE_BYTES_MAX.min(cache_bytes / 2);
+        Self { fetch: Box::new(fetch), caches: [leaves, cache_bytes - leaves].map(cache).into() }
     }
 
     pub(crate) fn of_cell(cell: Arc<dyn Cell>, cache_bytes: usize) -> Self {
@@ -63,14 +70,22 @@ impl Reader {
 
     /// `None` if it is lost.
     pub(crate) async fn open(&self, link: &Link) -> Result<Option<Arc<Page>>> {
-        let mut page = lock(&self.cache).pages.get(&link.extent).cloned();
+        let cache = usize::from(!link.is_leaf());
+        let mut page = lock(&self.caches)[cache].pages.get(&link.extent).cloned();
         if page.is_none() {
             page = (self.fetch)(link.extent).await?.and_then(|data| Page::decode(&data)).map(Arc::new);
             if let Some(page) = &page {
-                lock(&self.cache).insert(link.extent, page);
+                lock(&self.caches)[cache].insert(link.extent, page);
             }
         }
         Ok(page.filter(|page| link.fits(page)))
+    }
+
+    pub(super) fn forget_branches(&self, extents: &[Extent]) {
+        let [_, cache] = &mut *lock(&self.caches);
+        for page in extents.iter().filter_map(|extent| cache.pages.remove(extent)) {
+            cache.free_bytes += page.memory_bytes().cast_signed();
+        }
     }
 
     /// The link of this height that leads to the first key at or after `key`, or the root if that is no higher.
@@ -78,7 +93,7 @@ impl Reader {
         let Some(mut link) = Link::root(root) else { return Ok(Found::Nothing) };
         while link.place.as_ref().is_none_or(|place| place.0 > height) {
             let Some(page) = self.open(&link).await? else { return Ok(Found::Lost(link.place.map(|it| it.1))) };
-            let Some(entry) = page.from(key).first() else { return Ok(Found::Nothing) };
+            let Some(entry) = page.from(key).next() else { return Ok(Found::Nothing) };
             if page.height <= height {
                 break;
             }
@@ -97,8 +112,8 @@ impl Reader {
 
     pub(crate) async fn get(&self, root: Extent, key: &[u8]) -> Result<Found<Bytes>> {
         Ok(match self.leaf(root, key).await? {
-            Found::At(page) => match page.from(key).first() {
-                Some((found, value)) if found == key => Found::At(value.clone()),
+            Found::At(page) => match page.from(key).next() {
+                Some((found, value)) if found == key => Found::At(value),
                 _ => Found::Nothing,
             },
             Found::Nothing => Found::Nothing,
@@ -116,6 +131,7 @@ impl Reader {
     ) -> Result<Found<Range>> {
         let next = |key: &[u8]| [key, b"\0"].concat();
         let (mut from, mut rows, mut bytes) = (after.map(next).unwrap_or_default().max(prefix.into()), Vec::new(), 0);
+        let mut ahead = 0_usize;
         loop {
             let page = match self.leaf(root, &from).await? {
                 Found::At(page) => page,
@@ -127,29 +143,40 @@ impl Reader {
                 if !key.starts_with(prefix) {
                     return Ok(Found::At(Range { rows, end: None }));
                 }
-                rows.push((key.clone(), value.clone()));
                 bytes += value.len();
+                rows.push((key.clone(), value));
                 if rows.len() >= limit || bytes > PAGE_BYTES_MAX {
-                    return Ok(Found::At(Range { rows, end: Some(key.clone()) }));
+                    return Ok(Found::At(Range { rows, end: Some(key) }));
                 }
             }
             from = next(page.last_key());
+            ahead = ahead.saturating_sub(1);
+            if ahead == 0 {
+                let leaves = (limit - rows.len()).div_ceil(page.entries().len()).min(READ_AHEAD_MAX);
+                ahead = self.read_ahead(root, prefix, &from, leaves).await.unwrap_or(0);
+            }
         }
+    }
+
+    /// Caches up to `count` leaves of one parent, from the one that has `from`. Returns how many it asked for.
+    async fn read_ahead(&self, root: Extent, prefix: &[u8], from: &[u8], count: usize) -> Option<usize> {
+        let Found::At(link) = self.seek(root, from, 1).await.ok()? else { return None };
+        let parent = self.open(&link).await.ok()?.filter(|it| it.height == 1)?;
+        let within = parent.from(from).take(count).take_while(|(last, _)| last.starts_with(prefix)).count();
+        let links: Vec<_> = parent.from(from).take(count.min(within + 1)).map(|it| parent.link(it)).collect();
+        Some(join_all(links.iter().map(|link| self.open(link)).collect::<Vec<_>>()).await.len())
     }
 }
 
 impl Cache {
     fn insert(&mut self, extent: Extent, page: &Arc<Page>) {
-        let weight = |extent: Extent, page: &Page| {
-            (extent.chunk_bytes as usize + page.entries.len() * size_of::<Entry>()).cast_signed()
-        };
         if self.pages.insert(extent, page.clone()).is_none() {
-            self.free_bytes -= weight(extent, page);
+            self.free_bytes -= page.memory_bytes().cast_signed();
         }
         while self.free_bytes < 0
-            && let Some((extent, page)) = self.pages.remove_lru()
+            && let Some((_, page)) = self.pages.remove_lru()
         {
-            self.free_bytes += weight(extent, &page);
+            self.free_bytes += page.memory_bytes().cast_signed();
         }
     }
 }

@@ -14,11 +14,12 @@ use crate::{
     error::ensure,
     index::{self, Found, Index, Link, Reader},
     model::{Bucket, Content, Extent, Head, Object, Pages, Root},
+    planted::Bug,
     wire::{self, Stored},
 };
 
 /// Contents that a pass remembers. Beyond it, it forgets them and may visit some twice.
-const VISITED_MAX: usize = 100_000;
+const VISITED_MAX: usize = 25_000;
 
 impl Pass<'_> {
     /// Content only ever moves from parts to heads to versions, so a scan in that order cannot miss it.
@@ -27,11 +28,14 @@ impl Pass<'_> {
         let index = Client::new(rows.clone(), "");
         index.get::<Root>(Row::root()).await?.unwrap_or_default().check()?;
         self.visit_pages(&index, &rows.reader).await?;
-        self.visit_table(&index, Row::parts(0), |part: Content| part).await?;
+        // The part of an open upload is never cold.
+        self.visit_table(&index, Row::parts(0), |part: Content| Content { modified_ms: u64::MAX, ..part }).await?;
         let mut buckets = index.scan(Row::bucket(""), None);
         while let Some((name, _)) = buckets.next::<Bucket>().await? {
             self.visit_table(&index, Row::head(&name, ""), |head: Head| head.object.content).await?;
-            self.visit_table(&index, Row::versions(&name, ""), |object: Object| object.content).await?;
+            if !Bug::UnmarkedVersions.is_planted() {
+                self.visit_table(&index, Row::versions(&name, ""), |object: Object| object.content).await?;
+            }
         }
         if rows.has_skipped() {
             (self.unmarked, self.lost) = (Some(index::lost()), self.lost.max(1));
@@ -52,7 +56,7 @@ impl Pass<'_> {
                 let page = reader.open(&link).await?;
                 is_whole &= page.is_some();
                 if let Some(page) = page.filter(|page| page.height > 0) {
-                    pending.extend(page.entries.iter().rev().map(|entry| page.link(entry)));
+                    pending.extend(page.links().rev());
                 }
             }
         }
@@ -68,11 +72,13 @@ impl Pass<'_> {
     async fn visit_table<T: Stored>(&mut self, index: &Client, table: Row, content: fn(T) -> Content) -> Result {
         let mut rows = index.scan(table.all(), None);
         while let Some((_, row)) = rows.next().await? {
-            let extent = content(row).extent;
-            if self.is_new(extent) {
-                self.visit(vec![extent]).await?;
+            let content = content(row);
+            if self.is_new(content.extent) {
+                self.cold.enter(Some(&content));
+                self.visit(vec![content.extent]).await?;
             }
         }
+        self.cold.enter(None);
         Ok(())
     }
 
@@ -116,12 +122,12 @@ impl Pass<'_> {
                 continue;
             };
             if page.height > 0 {
-                pending.extend(page.entries.iter().rev().map(|entry| page.link(entry)));
+                pending.extend(page.links().rev());
                 continue;
             }
-            for (key, value) in &page.entries {
-                if let Some(object) = index::row_of(key).and_then(|row| row.object_in(value))
-                    && !matches!(reader.get(visited, key).await?, Found::At(it) if it == value)
+            for (key, value) in page.entries() {
+                if let Some(object) = index::row_of(&key).and_then(|row| row.object_in(&value))
+                    && !matches!(reader.get(visited, &key).await?, Found::At(it) if it == value)
                 {
                     self.visit_kept(object.content.extent).await?;
                 }

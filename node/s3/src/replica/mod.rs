@@ -1,11 +1,13 @@
 //! One node's copy of a bucket's chunks. It repairs, scrubs and collects by itself.
 
 mod pass;
+mod duty;
 mod marking;
 mod history;
 mod locks;
 mod size;
 mod scrub;
+mod cold;
 
 use std::{
     path::PathBuf,
@@ -24,8 +26,10 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
+#[cfg(test)]
+pub(crate) use self::cold::Round;
 pub use self::history::Snapshot;
-pub(crate) use self::history::is_history;
+pub(crate) use self::{history::is_history, scrub::SCRUB};
 use crate::{
     Cell, Data, Message, Reply, Result, error,
     index::{Reader, SCAN_CACHE_BYTES_MAX},
@@ -48,6 +52,9 @@ pub struct Replica {
     this: Weak<Self>,
     cell: Arc<dyn Cell>,
     chunks: ChunkSet,
+    cold: cold::Cold,
+    /// A pass that releases a segment must not overlap with one that drops the copies of its chunks.
+    passing: tokio::sync::Mutex<()>,
     puts: mpsc::Sender<Put>,
     health: Mutex<Health>,
     due: Notify,
@@ -87,13 +94,16 @@ impl Replica {
         // The first use creates the directory, which the list of snapshots needs too. A pass reports a failure.
         let unused = chunks.clone();
         let _ = on_disk(move || unused.missing(&[])).await;
+        let cold = cold::Cold::open(&dir).await?;
         let (puts, queue) = mpsc::channel(GROUP_MAX);
         let health = Mutex::new(Health { doubts: 1, ..Health::default() });
-        let (due, size, resized, has_lost_snapshots, exports) = Default::default();
+        let (due, size, resized, has_lost_snapshots, exports, passing) = Default::default();
         let this = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             cell,
             chunks,
+            cold,
+            passing,
             puts,
             health,
             due,
@@ -107,7 +117,13 @@ impl Replica {
         Ok((
             this.clone(),
             Box::pin(async move {
-                tokio::join!(this.write(queue), this.maintain(), this.keep_history(), this.scrub(&progress));
+                tokio::join!(
+                    this.write(queue),
+                    this.maintain(),
+                    this.keep_history(),
+                    this.scrub(&progress),
+                    Box::pin(this.keep_cold())
+                );
             }),
         ))
     }
@@ -148,7 +164,19 @@ impl Replica {
         stored.await.map_err(error::unavailable)?
     }
 
+    /// From this node's disk, or else from the shards that it relies on.
     async fn get(&self, extent: Extent) -> Result<Option<Bytes>> {
+        if let Some(data) = self.get_stored(extent).await? {
+            return Ok(Some(data));
+        }
+        match Box::pin(self.get_cold(extent)).await {
+            Ok(Some(data)) => Ok(Some(data)),
+            // Its segment may have been released meanwhile.
+            failed => self.get_stored(extent).await?.map_or(failed, |data| Ok(Some(data))),
+        }
+    }
+
+    async fn get_stored(&self, extent: Extent) -> Result<Option<Bytes>> {
         self.on_disk(move |chunks| chunks.get(&extent.chunk())).await
     }
 
@@ -203,12 +231,15 @@ impl Replica {
     async fn maintain(&self) {
         let mut retry = PASS_PAUSE_MIN;
         loop {
-            let began = Instant::now();
-            let result =
-                self.pass().await.inspect_err(|error| tracing::debug!(%error, "a bucket's repair is incomplete"));
+            let (began, mut duty) = (Instant::now(), duty::Duty::default());
+            let result = self
+                .paced_pass(&mut duty)
+                .await
+                .inspect_err(|error| tracing::debug!(%error, "a bucket's repair is incomplete"));
             retry = if result.is_ok() { PASS_PAUSE_MIN } else { PASS_PAUSE_MAX.min(retry * 2) };
+            let worked = began.elapsed().saturating_sub(duty.paused());
             // Constant deletions must not keep a node scanning, but a repair cuts the rest short.
-            let rested = Instant::now() + PASS_PAUSE_MAX.min(began.elapsed() * 20);
+            let rested = Instant::now() + PASS_PAUSE_MAX.min((worked * 20).saturating_sub(duty.paused()));
             sleep(PASS_PAUSE_MIN).await;
             let _ = timeout(if result.is_ok() { PASS_PAUSE_MAX } else { retry }, self.due.notified()).await;
             while self.health().doubts == 0 && result.is_ok() && Instant::now() < rested {
@@ -219,7 +250,7 @@ impl Replica {
 }
 
 /// A rate that all of a node's buckets share.
-struct Pace {
+pub(crate) struct Pace {
     bytes_per_second: u32,
     next: Mutex<Option<Instant>>,
 }
@@ -229,7 +260,7 @@ impl Pace {
         Self { bytes_per_second, next: Mutex::new(None) }
     }
 
-    async fn spend(&self, bytes: u64) {
+    pub(crate) async fn spend(&self, bytes: u64) {
         let (now, cost) = (Instant::now(), Duration::from_secs(bytes) / self.bytes_per_second);
         let turn = {
             let mut next = lock(&self.next);

@@ -4,21 +4,33 @@
 
 use std::{collections::HashSet, sync::Arc};
 
-use bocage_blob::Collection;
+use bocage_blob::{ChunkSet, Collection};
 use bocage_task::lock;
 use futures::{StreamExt as _, stream};
 
-use super::{REPAIR, Replica};
-use crate::{Error, Message, Reply, Result, error, model::Extent};
+use super::{
+    REPAIR, Replica,
+    cold::Marks,
+    duty::{Duty, Pressure},
+};
+use crate::{
+    Error, Message, Reply, Result,
+    error::{self, ensure},
+    model::Extent,
+};
 
 /// Chunks that are looked up together.
 const LOOKUP_CHUNKS: usize = 512;
 /// Chunks that one replica fetches at once.
 const FETCHES_MAX: usize = 16;
+/// Packs that a sweep looks at together, unless it rewrites one.
+const SWEPT_PACKS_MAX: usize = 32;
 
 pub(super) struct Pass<'a> {
     pub(super) replica: &'a Replica,
+    duty: &'a mut Duty,
     collection: Collection,
+    pub(super) cold: Marks,
     unchecked: Vec<Extent>,
     /// The contents of recent rows, which the snapshots may repeat.
     pub(super) visited: HashSet<Extent>,
@@ -33,12 +45,29 @@ pub(super) struct Pass<'a> {
 impl Replica {
     /// Succeeds if the copy is complete and its garbage was collected.
     pub async fn pass(&self) -> Result {
+        self.paced_pass(&mut Duty::default()).await
+    }
+
+    /// As in a bucket with millions of objects.
+    #[cfg(test)]
+    pub(crate) async fn long_pass(&self) -> Result {
+        let mut duty = Duty::default();
+        duty.count(1 << 30);
+        self.paced_pass(&mut duty).await
+    }
+
+    pub(super) async fn paced_pass(&self, duty: &mut Duty) -> Result {
+        let _turn = self.passing.lock().await;
         let doubts = self.health().doubts;
+        duty.begin(doubts > 0);
+        Box::pin(self.adopt_segments()).await;
         let received = lock(&self.size).received;
-        let collection = self.on_disk(bocage_blob::ChunkSet::collect).await?;
+        let collection = self.on_disk(ChunkSet::collect).await?;
         let mut pass = Pass {
             replica: self,
+            duty,
             collection,
+            cold: Marks::new(self),
             unchecked: Vec::new(),
             visited: HashSet::new(),
             marked_bytes: 0,
@@ -60,15 +89,35 @@ impl Replica {
         self.count_referenced(pass.marked_bytes, received);
         // Downloads that began during the scan may be of objects that it no longer saw.
         pass.visit_pins(self.pins().await).await;
-        let Pass { mut collection, lost, unrepaired, unmarked, .. } = pass;
+        let Pass { duty, collection, cold, lost, unrepaired, unmarked, .. } = pass;
         unmarked.map_or(Ok(()), Err)?;
-        while Arc::strong_count(&self.exports) == 1
-            && let (Some(rewritten), rest) = self.on_disk(move |_| Ok((collection.sweep()?, collection))).await?
-        {
+        Box::pin(self.settle_cold(cold, &collection)).await?;
+        self.sweep(collection, duty).await?;
+        unrepaired.or((lost > 0).then(|| error::unavailable("No copy of some chunks was found."))).map_or(Ok(()), Err)
+    }
+
+    async fn sweep(&self, mut collection: Collection, duty: &mut Duty) -> Result {
+        duty.begin(self.health().doubts > 0);
+        while Arc::strong_count(&self.exports) == 1 {
+            let step = move |chunks: &ChunkSet| {
+                let last = (0..SWEPT_PACKS_MAX).map(|_| collection.sweep()).find(|it| !matches!(it, Ok(Some(0))));
+                Ok((last.unwrap_or(Ok(Some(0)))?, collection, chunks.free_bytes()))
+            };
+            let (Some(rewritten), rest, free_bytes) = self.on_disk(step).await? else { break };
             collection = rest;
             REPAIR.spend(rewritten).await;
+            let pressure = self.pressure(free_bytes);
+            if duty.sweep_gives_way(pressure) {
+                break;
+            }
+            duty.pause(pressure).await;
         }
-        unrepaired.or((lost > 0).then(|| error::unavailable("No copy of some chunks was found."))).map_or(Ok(()), Err)
+        Ok(())
+    }
+
+    fn pressure(&self, free_bytes: u64) -> Pressure {
+        let health = self.health();
+        Pressure { needs_repair: health.doubts > 0, needs_room: health.stored_bytes / 3 > free_bytes }
     }
 
     async fn pins(&self) -> Result<Vec<Extent>> {
@@ -102,7 +151,11 @@ impl Pass<'_> {
     /// Marks the extents and all below them, and fetches what is missing here.
     pub(super) async fn visit(&mut self, mut pending: Vec<Extent>) -> Result {
         while let Some(extent) = pending.pop() {
+            if self.cold.mark(&extent) {
+                continue;
+            }
             if self.collection.mark(&extent.chunk()) {
+                self.cold.consider(&extent);
                 self.marked_bytes = self.marked_bytes.saturating_add(extent.chunk_bytes.into());
             }
             self.unchecked.extend((extent.chunk_bytes > 0).then_some(extent));
@@ -125,8 +178,14 @@ impl Pass<'_> {
             return Ok(());
         }
         let wanted: Vec<_> = extents.iter().map(Extent::chunk).collect();
-        let mut missing: HashSet<_> =
-            replica.on_disk(move |chunks| chunks.missing(&wanted)).await?.into_iter().collect();
+        self.duty.count(wanted.len());
+        ensure!(!self.duty.scan_gives_way(replica.health().doubts > 0), ServiceUnavailable, "A repair comes first.");
+        let (missing, free_bytes) =
+            replica.on_disk(move |chunks| Ok((chunks.missing(&wanted)?, chunks.free_bytes()))).await?;
+        let mut missing: HashSet<_> = missing.into_iter().collect();
+        if missing.is_empty() {
+            self.duty.pause(replica.pressure(free_bytes)).await;
+        }
         extents.retain(|extent| missing.remove(&extent.chunk()));
         let mut fetches = stream::iter(extents).map(|extent| replica.restore(extent)).buffer_unordered(FETCHES_MAX);
         while let Some(restored) = fetches.next().await {

@@ -14,7 +14,7 @@ const PACK_BYTES_MIN: u64 = 128 << 10;
 const SCRUB_PAUSE_MAX: Duration = Duration::from_hours(7 * 24);
 const SCRUB_PAUSE_MIN: Duration = Duration::from_mins(1);
 
-static SCRUB: Pace = Pace::new(SCRUB_BYTES_PER_SECOND_MAX);
+pub(crate) static SCRUB: Pace = Pace::new(SCRUB_BYTES_PER_SECOND_MAX);
 
 impl Replica {
     /// `progress` holds a recent pack's number, so that a node that often restarts still reaches the last pack.

@@ -1,7 +1,5 @@
 //! Buckets whose index moves between the cell and the pages.
 
-use std::{collections::BTreeMap, sync::Arc};
-
 use tokio::time::timeout;
 
 use super::{history::archive, *};
@@ -18,7 +16,7 @@ impl World {
         futures::future::try_join_all(puts).await.unwrap();
     }
 
-    async fn flush(&self) {
+    pub(super) async fn flush(&self) {
         self.gateway(0).flush().await.unwrap();
     }
 
@@ -26,13 +24,13 @@ impl World {
         lock(&self.0).rows.get(row).map(|it| wire::decode(&it.bytes).unwrap())
     }
 
-    fn buffered(&self) -> Vec<Row> {
+    pub(super) fn buffered(&self) -> Vec<Row> {
         lock(&self.0).rows.keys().filter(|row| row.is_paged()).cloned().collect()
     }
 }
 
 impl Client {
-    async fn keys(&self, prefix: &str) -> Result<Vec<String>> {
+    pub(super) async fn keys(&self, prefix: &str) -> Result<Vec<String>> {
         let (mut heads, mut keys) = (self.scan(Row::head(&self.name, prefix), None), Vec::new());
         while let Some((key, _)) = heads.next::<Head>().await? {
             keys.push(key);
@@ -159,9 +157,10 @@ async fn pages_wait_for_every_voter_so_that_any_one_has_the_whole_index() {
     world.fill(50).await;
     lock(&world.0).down = [2].into();
     assert_eq!(code(world.gateway(0).flush().await), "ServiceUnavailable");
-    assert_eq!(world.buffered().len(), 50);
+    assert_eq!((world.buffered().len(), world.gateway(0).flush_problem().as_deref()), (50, Some("down")));
     lock(&world.0).down.clear();
     world.flush().await;
+    assert_eq!(world.gateway(0).flush_problem(), None);
     lock(&world.0).down = [0, 1].into();
     assert_eq!(world.client(1).keys("").await.unwrap().len(), 50);
 }
@@ -223,113 +222,18 @@ async fn a_lost_page_fails_only_its_keys_and_stops_collection() {
     assert!(world.client(1).bytes(&key(1), Version::Current).await.unwrap() == data(1, 100));
 }
 
-/// Each writer compares its own keys with a map, while both gateways flush and crash and all replicas collect.
 #[tokio::test]
-async fn nothing_acknowledged_is_lost_and_nothing_deleted_returns() {
-    let seeds = std::env::var("BOCAGE_SEEDS").map_or(4, |count| count.parse().unwrap());
-    for seed in 0..seeds {
-        let (world, _dir) = &World::start().await;
-        if seed % 2 == 1 {
-            world.client(0).configure(Setting::Versioning(true)).await;
+async fn only_a_long_routine_pass_gives_way_to_a_repair() {
+    let (world, dir) = World::start().await;
+    let (replica, _idle) = crate::Replica::open(dir.path().join("idle"), world.clone()).await.unwrap();
+    for (is_long, is_routine, gives_way) in [(true, true, true), (true, false, false), (false, true, false)] {
+        replica.pass().await.unwrap();
+        if !is_routine {
+            replica.doubt();
         }
-        let flush = async |gateway| {
-            loop {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-                world.flush_until_crash(gateway).await;
-            }
-        };
-        let collect = async {
-            loop {
-                world.collect().await;
-            }
-        };
-        let models = tokio::select! {
-            models = join_all((0..4).map(|writer| write_randomly(world, seed, writer))) => models,
-            never = flush(0) => never,
-            never = flush(1) => never,
-            never = collect => never,
-        };
-        lock(&world.0).delays = false;
-        (0..2).for_each(|gateway| world.restart_gateway(gateway));
-        world.flush().await;
-        world.collect().await;
-        assert_eq!(world.buffered(), [], "seed {seed}");
-        let versions = models.iter().flat_map(BTreeMap::values).map(Vec::len).sum::<usize>();
-        assert_eq!(world.client(0).usage().await.0, versions as u64, "seed {seed}");
-        for node in 0..3 {
-            lock(&world.0).down = (0..3).filter(|other| *other != node).collect();
-            world.restart_gateway(0);
-            for (key, versions) in models.iter().flatten() {
-                assert!(read_versions(&world.client(0), key).await.unwrap() == *versions, "seed {seed}, {key}");
-            }
-        }
+        let mut pass = Box::pin(async { if is_long { replica.long_pass().await } else { replica.pass().await } });
+        assert!(futures::poll!(&mut pass).is_pending());
+        replica.doubt();
+        assert_eq!((pass.await.is_err(), replica.health().doubts), (gives_way, 1), "{is_long} {is_routine}");
     }
-}
-
-/// Newest first. A delete marker has no content.
-type Versions = Vec<(u64, Vec<u8>)>;
-
-async fn read_versions(client: &Client, key: &str) -> Result<Versions> {
-    let Some(newest) = client.object(key, Version::Current).await?.1 else { return Ok(Vec::new()) };
-    let (mut older, mut objects, mut all) = (client.older_versions(key, newest.sequence), vec![newest], Vec::new());
-    while let Some((_, object)) = older.next().await? {
-        objects.push(object);
-    }
-    for Object { sequence, content, .. } in objects {
-        let content = client.read(content.extent, 0..content.extent.size).await?;
-        all.push((sequence, content.try_collect::<Vec<_>>().await?.concat()));
-    }
-    Ok(all)
-}
-
-async fn write_randomly(world: &Arc<World>, seed: usize, writer: usize) -> BTreeMap<String, Versions> {
-    let (mut dice, mut model) = (Dice::new(seed * 4 + writer), BTreeMap::<String, Versions>::new());
-    for step in 0..120 {
-        match dice.below(40) {
-            0 => world.restart_gateway(dice.below(2)),
-            1 => lock(&world.0).delays = true,
-            2 => world.land_delayed().await,
-            _ => {}
-        }
-        let (key, client) = (format!("{writer}/{}", dice.below(12)), world.client(dice.below(2)));
-        let before = model.remove(&key).unwrap_or_default();
-        let (mut after, body, action) = (before.clone(), data(dice.below(6), 200), dice.below(5));
-        let delete = |version| {
-            client.mutate(Mutation::Delete {
-                key: key.clone(),
-                version,
-                condition: Condition::default(),
-                bypass: false,
-            })
-        };
-        let is_versioned = seed % 2 == 1;
-        after.retain(|_| is_versioned);
-        let outcome = match action {
-            0 | 1 if is_versioned && !before.is_empty() => {
-                delete(Version::Numbered(after.remove(dice.below(before.len())).0)).await.map(drop)
-            }
-            0..=2 => {
-                after.splice(..0, is_versioned.then(|| (0, Vec::new())));
-                delete(Version::Current).await.map(drop)
-            }
-            _ => {
-                after.insert(0, (0, body.to_vec()));
-                client.clone().put(&key, body).await.map(drop)
-            }
-        };
-        drop(client);
-        // After a fence, a write that failed has either happened or never will.
-        while outcome.is_err() && world.client(0).mutate(Mutation::Fence).await.is_err() {}
-
-        let reader = world.client(dice.below(2));
-        let found = read_versions(&reader, &key).await.unwrap();
-        if let Some(((new, _), (sequence, _))) = after.first_mut().filter(|it| it.0 == 0).zip(found.first()) {
-            *new = *sequence;
-        }
-        assert!(found == after || (outcome.is_err() && found == before), "seed {seed}, step {step}, {key}");
-        model.extend((!found.is_empty()).then_some((key, found)));
-        let listed = reader.keys(&format!("{writer}/")).await.unwrap();
-        assert!(listed.iter().eq(model.keys()), "seed {seed}, step {step}: {listed:?}");
-    }
-    model
 }

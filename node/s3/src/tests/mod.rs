@@ -3,9 +3,11 @@
 mod access;
 mod answers;
 mod archive;
+mod cold;
 mod encryption;
 mod flushing;
 mod history;
+mod random;
 mod pages;
 mod website;
 mod user;

@@ -45,7 +45,7 @@ impl Tree {
         while let Some(link) = pending.pop() {
             match reader.open(&link).await.unwrap().expect("every page fits its link") {
                 page if page.height == 0 => leaves.push(page),
-                page => pending.extend(page.entries.iter().rev().map(|entry| page.link(entry))),
+                page => pending.extend(page.links().rev()),
             }
         }
         leaves
@@ -72,7 +72,7 @@ async fn random_edits_leave_the_rows_of_a_map() {
             model.extend(edits.clone());
             model.retain(|_, value| !value.is_empty());
 
-            let found: Vec<_> = tree.leaves().await.iter().flat_map(|page| page.entries.clone()).collect();
+            let found: Vec<_> = tree.leaves().await.iter().flat_map(|page| page.entries()).collect();
             assert!(found == Vec::from_iter(model.clone()), "seed {seed}");
             let bytes: usize = model.iter().map(|(key, value)| key.len() + value.len()).sum();
             assert_eq!((tree.pages.rows, tree.pages.bytes), (model.len() as u64, bytes as u64));
@@ -118,4 +118,37 @@ async fn a_page_in_the_wrong_place_counts_as_lost() {
         assert!(matches!(tree.reader().get(tree.pages.root, b"000099").await.unwrap(), Found::At(_)));
         assert_eq!(code(tree.edit(&rows(0..1, 1)).await), "InternalError");
     }
+}
+
+#[tokio::test]
+async fn reading_every_leaf_leaves_the_pages_above_them_in_the_cache() {
+    let (mut tree, rows) = (Tree::default(), rows(0..400, 1_000));
+    tree.edit(&rows).await.unwrap();
+    let (chunks, fetched) = (tree.chunks.clone(), Arc::new(Mutex::new(0)));
+    let count = fetched.clone();
+    let reader = Reader::new(256 << 10, move |extent| {
+        *lock(&count) += 1;
+        Box::pin(std::future::ready(Ok(lock(&chunks).get(&extent).cloned())))
+    });
+    for _ in 0..2 {
+        *lock(&fetched) = 0;
+        for key in rows.keys() {
+            assert!(matches!(reader.get(tree.pages.root, key).await, Ok(Found::At(_))));
+        }
+    }
+    let leaves = tree.leaves().await.len();
+    assert_eq!(*lock(&fetched), leaves);
+}
+
+#[tokio::test]
+async fn a_merge_frees_the_cached_pages_that_it_replaces() {
+    let mut tree = Tree::default();
+    tree.edit(&rows(0..100, 34)).await.unwrap();
+    let reader = tree.reader();
+    let root = reader.open(&Link::root(tree.pages.root).unwrap()).await.unwrap().unwrap();
+    let mut merge = Merge::new(&reader, Owner([0; 32]), tree.pages, rows(0..1, 1).into_iter().collect());
+    while !merge.next_pages(3).await.unwrap().is_empty() {}
+    assert_eq!(Arc::strong_count(&root), 2, "readers need it until the new tree is published");
+    merge.into_pages();
+    assert_eq!(Arc::strong_count(&root), 1);
 }

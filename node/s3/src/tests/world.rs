@@ -2,12 +2,15 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::Path,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use bocage_task::lock;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -17,6 +20,7 @@ use crate::{
     error,
     gateway::Mutation,
     model::{Bucket, Extent},
+    shards::{Layout, ShardMessage, ShardStore},
 };
 
 type Write = (u64, Vec<(Row, Option<Bytes>)>);
@@ -36,20 +40,26 @@ pub(super) struct State {
     pub(super) withheld: Option<Extent>,
     /// Each with its crash.
     gateways: BTreeMap<usize, (Arc<Gateway>, CancellationToken)>,
-    replicas: Vec<Arc<Replica>>,
+    replicas: BTreeMap<u8, (Arc<Replica>, CancellationToken)>,
     index: u64,
+    /// Its `leads` is ignored. Holders are numbered from [`FIRST_HOLDER`], and `down` applies to them too.
+    pub(super) layout: Layout,
+    pub(super) leader: u8,
+    pub(super) stores: BTreeMap<u8, ShardStore>,
 }
+
+pub(super) const FIRST_HOLDER: u8 = 10;
+
+/// The world as one replica sees it.
+pub(super) struct Seat(pub(super) Arc<World>, pub(super) u8);
 
 impl World {
     pub(super) async fn start() -> (Arc<Self>, tempfile::TempDir) {
-        let (world, dir, mut works) = (Arc::new(Self::default()), tempfile::tempdir().unwrap(), Vec::new());
-        for node in 0..3 {
-            let (replica, work) = Replica::open(dir.path().join(node.to_string()), world.clone()).await.unwrap();
-            lock(&world.0).replicas.push(replica);
-            works.push(work);
-        }
+        let (world, dir) = (Arc::new(Self::default()), tempfile::tempdir().unwrap());
         (0..2).for_each(|number| world.restart_gateway(number));
-        tokio::spawn(futures::future::join_all(works));
+        for node in 0..3 {
+            world.restart_replica(dir.path(), node).await;
+        }
         world.client(0).mutate(Mutation::Create(Bucket::default())).await.unwrap();
         (world, dir)
     }
@@ -81,7 +91,31 @@ impl World {
     }
 
     pub(super) fn replica(&self, node: u8) -> Arc<Replica> {
-        lock(&self.0).replicas[usize::from(node)].clone()
+        lock(&self.0).replicas[&node].0.clone()
+    }
+
+    /// The old one stops wherever it is. No other task may be using it.
+    pub(super) async fn restart_replica(self: &Arc<Self>, dir: &Path, node: u8) {
+        let old = lock(&self.0).replicas.remove(&node);
+        old.inspect(|(_, crash)| crash.cancel());
+        // The old one's last disk operation still holds the index's file lock.
+        let open = async {
+            loop {
+                match Replica::open(dir.join(node.to_string()), Arc::new(Seat(self.clone(), node))).await {
+                    Ok(opened) => return opened,
+                    Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
+                }
+            }
+        };
+        let ((replica, work), crash) = (timeout(Duration::from_mins(1), open).await.unwrap(), CancellationToken::new());
+        tokio::spawn(crash.clone().run_until_cancelled_owned(work));
+        lock(&self.0).replicas.insert(node, (replica, crash));
+    }
+
+    /// Runs `work` on a replica that is up, until it restarts.
+    pub(super) async fn on_replica<T>(&self, node: u8, work: impl AsyncFnOnce(&Replica) -> T) -> Option<T> {
+        let (replica, crash) = lock(&self.0).replicas.get(&node)?.clone();
+        crash.run_until_cancelled(work(&replica)).await
     }
 
     pub(super) fn client(&self, gateway: usize) -> Client {
@@ -91,9 +125,9 @@ impl World {
     /// Runs a pass on each replica, and returns the bytes that they store.
     pub(super) async fn collect(&self) -> u64 {
         for node in 0..3 {
-            let _ = self.replica(node).pass().await;
+            self.on_replica(node, async |it| it.pass().await).await;
         }
-        (0..3).map(|node| self.replica(node).health().stored_bytes).sum()
+        lock(&self.0).replicas.values().map(|it| it.0.health().stored_bytes).sum()
     }
 
     /// Lets other tasks run first, as a round trip would.
@@ -169,9 +203,72 @@ impl Cell for World {
         Box::pin(async move {
             match message {
                 Message::Pins => self.gateway(to.into()).pins().await,
-                _ if is_down => Err(error::unavailable("down")),
+                _ if is_down => down(),
                 Message::Get(extent) if lock(&self.0).withheld == Some(extent) => Ok(Reply::Done),
-                message => self.replica(to).answer(message).await,
+                message => self.on_replica(to, async |it| it.answer(message).await).await.unwrap_or_else(down),
+            }
+        })
+    }
+}
+
+fn down() -> Result<Reply> {
+    Err(error::unavailable("down"))
+}
+
+impl Cell for Seat {
+    fn id(&self) -> [u8; 32] {
+        self.0.id()
+    }
+
+    fn get(&self, seen: Option<u64>, rows: Vec<Row>) -> BoxFuture<'_, Result<(u64, Vec<Option<Value>>)>> {
+        self.0.get(seen, rows)
+    }
+
+    fn list(
+        &self,
+        seen: Option<u64>,
+        prefix: Row,
+        after: Option<String>,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<(u64, Vec<String>)>> {
+        self.0.list(seen, prefix, after, limit)
+    }
+
+    fn write(&self, _: u64, _: Vec<(Row, Option<Bytes>)>) -> BoxFuture<'_, Result<Option<u64>>> {
+        unreachable!("a replica has no lease")
+    }
+
+    fn capture(&self) -> BoxFuture<'_, Result<BTreeMap<Row, Bytes>>> {
+        self.0.capture()
+    }
+
+    fn members(&self) -> Members {
+        self.0.members()
+    }
+
+    fn gateways(&self) -> BoxFuture<'_, Result<Vec<Node>>> {
+        self.0.gateways()
+    }
+
+    fn send(&self, to: Node, message: Message) -> BoxFuture<'_, Result<Reply>> {
+        self.0.send(to, message)
+    }
+
+    fn layout(&self) -> Option<Layout> {
+        let state = lock(&self.0.0);
+        Some(Layout { leads: state.leader == self.1, ..state.layout.clone() })
+    }
+
+    fn send_about_shards(&self, [to, ..]: Node, message: ShardMessage) -> BoxFuture<'_, Result<Reply>> {
+        let state = lock(&self.0.0);
+        let (is_down, store) = (state.down.contains(&to), state.stores.get(&to).cloned());
+        Box::pin(async move {
+            match store {
+                _ if is_down => down(),
+                Some(store) => store.answer([self.1; 32], message).await,
+                None => {
+                    self.0.on_replica(to, async |it| it.answer_about_shards(message).await).await.unwrap_or_else(down)
+                }
             }
         })
     }

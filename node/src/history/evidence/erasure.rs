@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bocage_protocol::{
-    cell::{HostReport, deletion::Deletion},
+    cell::{HostReport, deletion::Deletion, history::Location},
     id::{NodeId, OperatorId},
     identity::Signed,
 };
@@ -49,7 +49,10 @@ impl FullReport {
 }
 
 fn erasures(report: &Report, confirmations: &[Signed<HostReport>]) -> Result<Vec<Erasure>, String> {
-    let members = || report.holders.iter().filter(|it| it.role == "replica" && it.until.is_none());
+    // Shards are unreadable once the members have erased their keys.
+    let replicas =
+        || report.holders.iter().filter(|it| it.role == "replica" && !it.site.ends_with(Location::OF_SHARDS));
+    let members = || replicas().filter(|it| it.until.is_none());
     let mut times = BTreeMap::new();
     for signed in confirmations {
         let (node, statement) = (NodeId(signed.key().0), signed.verify().map_err(altered)?);

@@ -1,16 +1,22 @@
 //! What the data reports of reachable members add to an app's health.
 
+use std::collections::BTreeSet;
+
 use bocage_protocol::{
     cell::{
         Member,
         data::{DataReport, DataState, FULL_PERCENT},
+        shards::{SHARDS_NEEDED, SLOTS},
     },
     id::NodeId,
     placement::Grade,
 };
 
 use super::View;
-use crate::history::wording::{clause, place};
+use crate::history::{
+    incidents::holder_fault,
+    wording::{clause, place},
+};
 
 impl View<'_> {
     pub(crate) fn report(&self, member: &Member) -> Option<&DataReport> {
@@ -30,7 +36,13 @@ impl View<'_> {
     /// What the placement survives, unless the data has no copy to spare.
     pub(crate) fn grade(&self) -> Grade {
         let has_spare = self.data.members.is_empty() || self.current_copies() > self.app.voters().count() / 2 + 1;
-        if has_spare { self.app.grade } else { Grade::Nothing }
+        if has_spare { self.app.grade.min(self.shard_grade().unwrap_or(Grade::Jurisdiction)) } else { Grade::Nothing }
+    }
+
+    fn shard_grade(&self) -> Option<Grade> {
+        let shards = self.app.shards()?;
+        let fewest = shards.fewest(&self.app.voters().collect::<Vec<_>>())?;
+        Some(shard_grade(fewest, &shards.holders.iter().map(|it| (it.at.jurisdiction, it.slot)).collect()))
     }
 
     /// Why an instance on this node cannot use its volumes.
@@ -77,11 +89,35 @@ impl View<'_> {
         if let Some(missing) = voters().map(|(_, it)| it.missing_chunks).min().filter(|count| *count > 0) {
             return Some(format!("some objects are unreadable, because no copy has {missing} of their chunks"));
         }
+        if let Some(problem) = self.shard_problem() {
+            return Some(problem);
+        }
         if self.fullest().is_some_and(|(_, percent)| percent >= FULL_PERCENT) {
             return Some("it cannot write more data".into());
         }
         let (by, problem) = voters().find_map(|(by, it)| Some((by, it.snapshot_problem.as_ref()?)))?;
         Some(format!("snapshots fail at {}: {}", place(&by.into()), clause(problem)))
+    }
+
+    fn shard_problem(&self) -> Option<String> {
+        let (shards, voters) = (self.app.shards()?, self.app.voters().collect::<Vec<_>>());
+        let fewest = shards.fewest(&voters).filter(|fewest| *fewest < SLOTS)?;
+        let faults =
+            shards.holders.iter().filter_map(|it| Some((shards.fault(it, &voters, &self.app.policy)?, &it.at)));
+        let why =
+            faults.max().map(|(fault, at)| format!("{} {}; ", place(at), holder_fault(fault))).unwrap_or_default();
+        Some(if fewest < SHARDS_NEEDED {
+            format!("{why}some cold objects are unreadable, with {fewest} of the {SHARDS_NEEDED} shards that they need")
+        } else {
+            format!("{why}some cold objects have only {fewest} of their {SLOTS} shards")
+        })
+    }
+
+    /// A sentence about the broken copies that `summary` leaves out, as it does while the instance restarts elsewhere.
+    pub(super) fn unmentioned_faults(&self, summary: &str) -> Option<String> {
+        let broken = self.reports().filter(|(by, it)| by.votes && it.state.is_broken());
+        let faults: Vec<_> = broken.map(|(by, it)| fault(by, it)).filter(|it| !summary.contains(it)).collect();
+        (!faults.is_empty() && self.app.removed.is_none()).then(|| format!(" Also, {}.", faults.join("; ")))
     }
 
     /// Sentences that follow any summary.
@@ -105,6 +141,16 @@ impl View<'_> {
     }
 }
 
+/// Holders differ in operator and site, but several slots can be in one jurisdiction.
+fn shard_grade<J: Ord>(fewest: u8, slots: &BTreeSet<(J, u8)>) -> Grade {
+    let within = |jurisdiction: &J| slots.iter().filter(|it| it.0 == *jurisdiction).count();
+    match usize::from(fewest.saturating_sub(SHARDS_NEEDED)) {
+        0 => Grade::Nothing,
+        spare if slots.iter().any(|it| within(&it.0) > spare) => Grade::Site,
+        _ => Grade::Jurisdiction,
+    }
+}
+
 fn fault(by: &Member, report: &DataReport) -> String {
     let at = place(&by.into());
     match (report.state, &report.problem) {
@@ -124,7 +170,7 @@ fn fault(by: &Member, report: &DataReport) -> String {
 mod tests {
     use bocage_protocol::{
         app::Record as _,
-        cell::{InstanceState, State, data::Data, fixture, state::RULES_OF_DATA},
+        cell::{Description, InstanceState, State, data::Data, fixture, state::RULES_OF_DATA},
         placement::Volume,
     };
 
@@ -132,6 +178,49 @@ mod tests {
         DataState::{Behind, Copying, Current, Failed, Full},
         *,
     };
+
+    fn reporting(states: [DataState; 3], used: Option<u8>) -> Description {
+        let mut app = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
+        (app.rules, app.leases[0].state) = (RULES_OF_DATA, InstanceState::Running);
+        app.policy.set_volume(Volume { name: "data".into(), size_bytes: 1 << 20, snapshots: 0 });
+        let mut data = Data::default();
+        for (member, state) in app.members.iter().zip(states) {
+            let report = &mut data.members.entry(member.replica).or_default().report;
+            (report.state, report.has_leader, report.votes) = (state, state == Current, true);
+            report.used_percent.extend(used.map(|percent| ("data".into(), percent)));
+        }
+        data.replacing(&app).apply(&mut app, NodeId::default(), 1);
+        app
+    }
+
+    #[test]
+    fn each_broken_copy_is_named_once_whatever_the_instance_does() {
+        for instance in [None, Some(InstanceState::Starting), Some(InstanceState::Running)] {
+            for states in [[Current, Failed, Full], [Failed, Current, Full]] {
+                let mut app = reporting(states, None);
+                match instance.clone() {
+                    Some(state) => app.leases[0].state = state,
+                    None => app.leases.clear(),
+                }
+                let summary = View::of_voter(&app, |_| true).health().summary;
+                assert_eq!([") has failed", ") is full"].map(|it| summary.matches(it).count()), [1, 1], "{summary}");
+            }
+        }
+    }
+
+    #[test]
+    fn cold_data_survives_only_the_loss_of_its_spare_shards() {
+        for (fewest, jurisdictions, grade) in [
+            (6, "aabbcc", Grade::Jurisdiction),
+            (6, "aaabbc", Grade::Site),
+            (5, "aabbcc", Grade::Site),
+            (5, "abcdef", Grade::Jurisdiction),
+            (4, "abcdef", Grade::Nothing),
+            (3, "abcdef", Grade::Nothing),
+        ] {
+            assert_eq!(shard_grade(fewest, &jurisdictions.chars().zip(0..).collect()), grade, "{jurisdictions}");
+        }
+    }
 
     #[test]
     fn health_follows_the_copies_and_not_the_voters() {
@@ -145,16 +234,7 @@ mod tests {
             ([Current, Copying, Current], None, ("degraded", "2 of 3 copies")),
             ([Current, Copying, Copying], None, ("down", "have no quorum")),
         ] {
-            let mut app = State::found(&fixture::genesis(&fixture::hosts(3))).unwrap().description();
-            (app.rules, app.leases[0].state) = (RULES_OF_DATA, InstanceState::Running);
-            app.policy.set_volume(Volume { name: "data".into(), size_bytes: 1 << 20, snapshots: 0 });
-            let mut data = Data::default();
-            for (member, state) in app.members.iter().zip(states) {
-                let report = &mut data.members.entry(member.replica).or_default().report;
-                (report.state, report.has_leader, report.votes) = (state, state == Current, true);
-                report.used_percent.extend(used.map(|percent| ("data".into(), percent)));
-            }
-            data.replacing(&app).apply(&mut app, NodeId::default(), 1);
+            let app = reporting(states, used);
             let view = View::of_voter(&app, |_| true);
             assert_eq!(view.grade() == Grade::Nothing, states != [Current; 3], "{states:?}");
             let health = view.health();

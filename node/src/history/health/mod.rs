@@ -133,6 +133,7 @@ impl<'a> View<'a> {
                     count => ("healthy", format!("Serving from {}, with {data} of the data.", instances(count))),
                 }
             });
+        summary.extend(self.unmentioned_faults(&summary));
         summary.extend(self.data_notes());
         summary.extend(self.integrity_note());
         if matches!(state, "degraded" | "down")

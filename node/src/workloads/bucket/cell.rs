@@ -16,7 +16,11 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::{CellId, InstanceId, NodeId, OpId, SessionId, TenantId},
 };
-use bocage_s3::{Members, Message, Node, Result, Row, Value, error::unavailable};
+use bocage_s3::{
+    Members, Message, Node, Result, Row, Value,
+    error::unavailable,
+    shards::{Layout, ShardMessage},
+};
 use bocage_task::blocking;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -227,5 +231,20 @@ impl bocage_s3::Cell for Cell {
 
     fn send(&self, to: Node, message: Message) -> BoxFuture<'_, Result<bocage_s3::Reply>> {
         Box::pin(async move { self.buckets()?.ask_peer(NodeId(to), Request::Member(self.id, message)).await })
+    }
+
+    fn layout(&self) -> Option<Layout> {
+        self.buckets.upgrade()?.layout(self.id)
+    }
+
+    fn send_about_shards(&self, to: Node, message: ShardMessage) -> BoxFuture<'_, Result<bocage_s3::Reply>> {
+        Box::pin(async move {
+            let (buckets, to) = (self.buckets()?, NodeId(to));
+            // Only members keep links to the holders.
+            if buckets.app(self.id).is_none() && to != buckets.host.apps.me {
+                buckets.host.link_to(to).await;
+            }
+            buckets.ask_peer(to, Request::Shards(self.id, message)).await
+        })
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! A bucket's members keep a replica (`replicas`) and its lease holders run a gateway (`instance`), over the cell
 //! (`cell`) and the mesh (`peers`). `routing` finds a request's bucket, `delegate` serves tenant-wide keys, and
-//! `attached` serves apps.
+//! `attached` serves apps. `cold` connects a replica to its holders of shards, and `holding` is their side.
 
 mod attached;
 mod cell;
+mod cold;
 mod delegate;
+mod holding;
 mod instance;
 pub mod keys;
 mod peers;
@@ -25,6 +27,7 @@ use async_trait::async_trait;
 use bocage_container::BUCKET_HOST;
 use bocage_edge::{Entry, PeerClient};
 use bocage_protocol::{
+    app::shards::ShardReporter,
     capacity::Capabilities,
     cell::{Description, data::DataReport},
     id::CellId,
@@ -42,7 +45,7 @@ use crate::{
     },
 };
 
-pub use self::status::{ReplicaStatus, Status};
+pub use self::status::{HolderStatus, ReplicaStatus, ShardStatus, Status};
 pub(crate) use self::{
     cell::rows_of,
     routing::{endpoint_of, node_of_endpoint},
@@ -63,6 +66,11 @@ pub(crate) struct Buckets {
     replicas: Mutex<BTreeMap<CellId, replicas::Held>>,
     /// The replicas of buckets that this node has left, which only serve their snapshots.
     former: Mutex<BTreeMap<CellId, Arc<bocage_s3::Replica>>>,
+    /// As last read for those, which may still need shards.
+    former_layouts: Mutex<BTreeMap<CellId, bocage_s3::shards::Layout>>,
+    watches: Mutex<BTreeMap<CellId, cold::Watch>>,
+    holdings: Mutex<BTreeMap<CellId, Arc<holding::Holding>>>,
+    holding_opened: tokio::sync::Notify,
     gateways: Mutex<BTreeMap<CellId, Weak<Instance>>>,
     peers: PeerClient,
     /// Set once the edge exists, with the mesh's zone.
@@ -71,8 +79,9 @@ pub(crate) struct Buckets {
 
 impl Buckets {
     pub(super) fn new(host: Arc<Host>, instances: Arc<Instances>) -> Self {
-        host.provide(Capabilities::BUCKET | Capabilities::BUCKET_ACCESS);
+        host.provide(Capabilities::BUCKET | Capabilities::BUCKET_ACCESS | Capabilities::SHARDS);
         let (apps, replicas, former, gateways, edge) = Default::default();
+        let (former_layouts, watches, holdings, holding_opened) = Default::default();
         Self {
             peers: PeerClient::new(peers::Lane(host.mesh.clone())),
             host,
@@ -80,6 +89,10 @@ impl Buckets {
             apps,
             replicas,
             former,
+            former_layouts,
+            watches,
+            holdings,
+            holding_opened,
             gateways,
             edge,
         }
@@ -142,7 +155,8 @@ impl Driver for Buckets {
     }
 
     async fn run(self: Arc<Self>) {
-        tokio::join!(replicas::run(&self), peers::serve(&self));
+        let reports = self.host.apps.control::<ShardReporter>(self.clone());
+        tokio::join!(replicas::run(&self), holding::run(&self), peers::serve(&self), reports);
     }
 }
 

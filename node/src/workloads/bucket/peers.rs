@@ -10,6 +10,7 @@ use bocage_protocol::{
 use bocage_s3::{
     Backend as _, Call, Data, MESSAGE_BYTES_MAX, Message, Reply, Result,
     error::{denied, unavailable},
+    shards::ShardMessage,
 };
 use bocage_task::lock;
 use futures::{future::BoxFuture, stream::BoxStream};
@@ -67,6 +68,15 @@ pub(super) enum Request {
         #[n(1)]
         asks_peers: bool,
     },
+    /// Between a bucket's members and its holders of shards.
+    #[n(5)]
+    Shards(#[n(0)] CellId, #[n(1)] ShardMessage),
+    /// From a holder: a member's account of the bucket, and the shards that it claims there.
+    #[n(6)]
+    Standing(#[n(0)] CellId),
+    /// From a member or lease holder: why the gateway's last flush of the index failed, if it did.
+    #[n(7)]
+    FlushProblem(#[n(0)] CellId),
 }
 
 /// The mesh's streams for buckets, as the edge's connection pool wants them.
@@ -134,12 +144,27 @@ impl Buckets {
 
     fn shares_a_bucket(&self, peer: NodeId) -> bool {
         let is_member = lock(&self.apps).values().any(|app| app.is_hosted_by(peer));
-        is_member || lock(&self.gateways).values().any(|it| it.upgrade().is_some_and(|it| it.delegates_to(peer)))
+        is_member
+            || self.holds_shards_for(peer)
+            || lock(&self.gateways).values().any(|it| it.upgrade().is_some_and(|it| it.delegates_to(peer)))
     }
 
     async fn answer(self: &Arc<Self>, peer: NodeId, request: Request) -> Result<Reply> {
         match request {
-            Request::Member(cell, _) | Request::Revision(cell)
+            Request::Shards(cell, message) if message.is_for_holder() => {
+                Box::pin(self.answer_as_holder(peer, cell, message)).await
+            }
+            Request::Shards(cell, ShardMessage::Changed)
+                if self.layout(cell).is_some_and(|it| it.slots.concat().contains(&peer.0)) =>
+            {
+                self.replica(cell).inspect(|it| it.check_shards());
+                Ok(Reply::Done)
+            }
+            Request::Standing(cell) => Ok(value(&self.standing(cell, peer).await?)),
+            Request::Member(cell, _)
+            | Request::Revision(cell)
+            | Request::Shards(cell, _)
+            | Request::FlushProblem(cell)
                 if !self.app(cell).is_some_and(|app| app.is_hosted_by(peer)) =>
             {
                 Err(unavailable("The two nodes do not share this bucket."))
@@ -148,6 +173,11 @@ impl Buckets {
             Request::Member(cell, message) => {
                 self.replica(cell).ok_or_else(|| unavailable("The node has no replica yet."))?.answer(message).await
             }
+            Request::Shards(cell, message) => {
+                let replica = self.replica(cell).ok_or_else(|| unavailable("The node has no replica yet."))?;
+                replica.answer_about_shards(message).await
+            }
+            Request::FlushProblem(cell) => Ok(value(&self.running_gateway(cell).and_then(|it| it.flush_problem()))),
             Request::Revision(cell) => Ok(value(&self.gateway(cell).await?.revision)),
             Request::Grant { cell, key } => Ok(value(&self.gateway(cell).await?.grant(peer, &key)?)),
             Request::Delegated { cell, key, call, format } => {

@@ -11,14 +11,14 @@ use std::{
 use bocage_protocol::{
     app::{Kind, data::Departure},
     cell::Description,
-    id::{CellId, ReplicaId},
+    id::{CellId, ReplicaId, TenantId},
 };
-use bocage_s3::{Cell as _, Health, Replica, Row, error::no_bucket};
+use bocage_s3::{Cell as _, Health, Replica, Row, error::no_bucket, shards::Layout};
 use bocage_task::lock;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Buckets, INDEX_DISK_BYTES, cell::Cell};
+use super::{Buckets, INDEX_DISK_BYTES, cell::Cell, cold::layout_of};
 
 /// Other apps change the room that is left without changing the bucket.
 const AGAIN: Duration = Duration::from_secs(30);
@@ -30,6 +30,7 @@ type Departures = Mutex<BTreeMap<CellId, Instant>>;
 pub(super) struct Held {
     replica: Arc<Replica>,
     roles: Roles,
+    layout: Option<Layout>,
     _work: AbortOnDropHandle<()>,
 }
 
@@ -115,6 +116,8 @@ impl Buckets {
             lock(&self.gateways).retain(|_, instance| instance.strong_count() > 0);
         }
         let held = lock(&self.replicas).remove(&cell);
+        lock(&self.watches).remove(&cell);
+        self.dismiss(cell, held.as_ref().and_then(|it| it.layout.as_ref()), None);
         lock(&self.former).extend(held.map(|held| (cell, held.replica)));
         if !self.bucket_path(cell).exists() {
             return None;
@@ -126,8 +129,10 @@ impl Buckets {
         Some(AGAIN * 10)
     }
 
-    pub(crate) async fn erase(&self, cell: CellId) -> io::Result<()> {
-        lock(&self.replicas).remove(&cell);
+    pub(crate) async fn erase(self: &Arc<Self>, cell: CellId) -> io::Result<()> {
+        let layout = lock(&self.replicas).remove(&cell).and_then(|it| it.layout);
+        self.dismiss(cell, layout.as_ref(), None);
+        lock(&self.former_layouts).remove(&cell);
         lock(&self.former).remove(&cell);
         let path = self.bucket_path(cell);
         if path.try_exists()? {
@@ -146,6 +151,7 @@ impl Buckets {
             lock(&self.former).insert(cell, replica);
         }
         let Some(app) = self.host.apps.current(cell).await else { return self.host.is_erased_elsewhere(cell).await };
+        lock(&self.former_layouts).extend(layout_of(&app, self.host.apps.me).map(|layout| (cell, layout)));
         let has_snapshots = match self.keeper(cell) {
             Some(replica) => replica.outlasts_departure().await,
             None => false,
@@ -161,10 +167,17 @@ impl Buckets {
 
     async fn keep_replica(self: &Arc<Self>, app: &Description) -> bocage_s3::Result {
         let (room, roles) = (self.room_for(app).await, Roles::of(app));
+        let layout = layout_of(app, self.host.apps.me);
         if let Some(held) = lock(&self.replicas).get_mut(&app.cell) {
             held.replica.set_limit(room);
             if std::mem::replace(&mut held.roles, roles) != held.roles {
                 held.replica.doubt();
+            }
+            if held.layout != layout {
+                self.dismiss(app.cell, held.layout.as_ref(), layout.as_ref());
+                held.replica.check_shards();
+                held.replica.review_segments();
+                held.layout = layout;
             }
             return Ok(());
         }
@@ -180,7 +193,7 @@ impl Buckets {
         let work = async { _ = tokio::join!(work, reports) };
         replica.set_limit(room);
         lock(&self.replicas)
-            .insert(app.cell, Held { replica, roles, _work: AbortOnDropHandle::new(tokio::spawn(work)) });
+            .insert(app.cell, Held { replica, roles, layout, _work: AbortOnDropHandle::new(tokio::spawn(work)) });
         Ok(())
     }
 
@@ -192,13 +205,17 @@ impl Buckets {
             .offer()
             .await
             .map(|(total, used)| total.disk_bytes.saturating_sub(used.disk_bytes.saturating_sub(reserved(bucket))));
-        let mut quota =
-            self.host.conditions.borrow().quota_of(bucket.tenant).map_or(u64::MAX, |it| it.resources.disk_bytes);
-        for app in self.host.apps.all().await {
-            if app.tenant == bucket.tenant && app.cell != bucket.cell {
-                quota = quota.saturating_sub(reserved(&app).max(self.health(app.cell).map_or(0, |it| it.stored_bytes)));
-            }
-        }
+        let quota = self.quota_left(&self.host.apps.all().await, bucket.tenant, Some(bucket.cell));
         offered.unwrap_or(u64::MAX).min(quota).saturating_sub(INDEX_DISK_BYTES)
+    }
+
+    /// The tenant's disk quota, less its shards here and all its `apps` but one.
+    pub(super) fn quota_left(&self, apps: &[Arc<Description>], tenant: TenantId, except: Option<CellId>) -> u64 {
+        let quota = self.host.conditions.borrow().quota_of(tenant).map_or(u64::MAX, |it| it.resources.disk_bytes);
+        let stored = |app: &Arc<Description>| {
+            app.reserved_on(self.host.apps.me).disk_bytes.max(self.health(app.cell).map_or(0, |it| it.stored_bytes))
+        };
+        let others = apps.iter().filter(|app| app.tenant == tenant && Some(app.cell) != except);
+        others.map(stored).chain([self.shard_bytes_of(tenant)]).fold(quota, u64::saturating_sub)
     }
 }
