@@ -60,7 +60,8 @@ pub(crate) async fn measure(bocage: &Bocage, count: u32) -> anyhow::Result<Vec<F
     let work = async {
         for first in (SMALL..timed).step_by(100_000) {
             let mean = bucket.put(first..timed.min(first + 100_000), FILLING_CLIENTS).await?;
-            eprintln!("objects: from {first}, {mean:.1} ms a PUT, {:.0?} MiB", bucket.memory_mib());
+            let (now, peak) = (bucket.memory_mib(), peak.get());
+            eprintln!("objects: from {first}, {mean:.1} ms a PUT, {now:.0?} MiB, peak growth {peak:.0} MiB");
         }
         anyhow::Ok((began.elapsed().as_secs_f64(), bucket.costs(timed..count).await?))
     };
@@ -99,6 +100,7 @@ impl Bucket {
         let (put, get) = (self.put(added, S3_CLIENTS).await?, self.get(count).await?);
         // These start within the first half of the keys, so that each page is full.
         let listing = self.time(&self.gateway()?, 0..200, 1, |it| Ask::List(format!("{:03x}", it * 10))).await?;
+        eprintln!("objects: at {count}, {put:.2} ms a PUT, {get:.2} ms a GET, {listing:.2} ms a listing");
         let mut failovers = Vec::new();
         for _ in 0..FAILOVERS {
             failovers.push(self.fail_over(count).await?);

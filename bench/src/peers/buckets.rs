@@ -1,11 +1,28 @@
-//! Three Garage nodes, with three copies and fsync like a bucket.
+//! The S3 peers, with three copies and fsync like a bucket.
+use serde_json::json;
+
 use super::{
     s3::{BUCKET, Key, REGION, Transfers},
     servers::{Servers, free_address, retry},
 };
 
-/// Returns writes to the first node.
-pub(super) async fn garage(bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Store {
+    Garage,
+    Seaweedfs,
+}
+
+impl Store {
+    /// Returns writes to the first node.
+    pub(super) async fn start(self, bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
+        match self {
+            Self::Garage => garage(bytes, servers).await,
+            Self::Seaweedfs => seaweedfs(bytes, servers).await,
+        }
+    }
+}
+
+async fn garage(bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
     let secret = blake3::hash(&getrandom::u64()?.to_be_bytes()).to_string();
     let endpoints = [free_address()?, free_address()?, free_address()?];
     for (node, endpoint) in endpoints.iter().enumerate() {
@@ -30,4 +47,35 @@ pub(super) async fn garage(bytes: usize, servers: &mut Servers) -> anyhow::Resul
     admin(&format!("key import --yes {id} {secret}")).await?;
     admin(&format!("bucket allow --read --write {BUCKET} --key {id}")).await?;
     Ok(Transfers::writes(&endpoints[0], Key { access_key_id: id, secret_access_key: secret }, bytes))
+}
+
+/// A master, three volume servers, a filer and an S3 gateway. The filer keeps the only copy of the keys.
+async fn seaweedfs(bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
+    let port = bocage_node::ports::claim;
+    let secret = blake3::hash(&getrandom::u64()?.to_be_bytes()).to_string();
+    let credentials = json!([{ "accessKey": BUCKET, "secretKey": secret }]);
+    let identity = json!({ "name": BUCKET, "credentials": credentials, "actions": ["Admin"] });
+    servers.write("s3.json", json!({ "identities": [identity] }).to_string())?;
+    servers.run("mkdir 0 1 2")?;
+    let mut start = async |command: &str| {
+        let (http, grpc) = (port()?, port()?);
+        let line = format!("weed {command} -ip=127.0.0.1 -ip.bind=127.0.0.1 -port={http} -port.grpc={grpc}");
+        servers.start(&line, &format!("127.0.0.1:{grpc}")).await.map(|()| format!("127.0.0.1:{http}.{grpc}"))
+    };
+    let master = start("master -mdir=. -peers=none -telemetry=false -defaultReplication=002").await?;
+    for node in 0..3 {
+        start(&format!("volume -master={master} -dir={node} -max=100")).await?;
+    }
+    let filer = start(&format!("filer -master={master} -localSocket=filer.sock")).await?;
+    let (s3, grpc) = (port()?, port()?);
+    let flags = "-config=s3.json -localSocket=s3.sock -ip.bind=127.0.0.1 -port.iceberg=0";
+    let endpoint = format!("127.0.0.1:{s3}");
+    servers.start(&format!("weed s3 -filer={filer} {flags} -port={s3} -port.grpc={grpc}"), &endpoint).await?;
+    let setup = format!("s3.bucket.create -name {BUCKET}\nfs.configure -locationPrefix=/buckets/ -fsync -apply\n");
+    let said = servers.run_with(&format!("weed shell -master={master} -filer={filer}"), &setup)?;
+    anyhow::ensure!(said.contains("fsync"), "cannot turn on fsync: {said}");
+    let key = Key { access_key_id: BUCKET.into(), secret_access_key: secret };
+    let writes = Transfers::writes(&endpoint, key, bytes);
+    retry(async || writes.run(1, 1).await?.successes(0)).await?;
+    Ok(writes)
 }

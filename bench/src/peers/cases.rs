@@ -22,10 +22,10 @@ pub(super) const CASES: [Case; 16] = [
     case("container", "container, local edge", Route::Container, WEB_CLIENTS, Some(1.5)),
     case("container-remote", "container, through another node", Route::ContainerRemote, WEB_CLIENTS, Some(1.0)),
     case("container-volume", "container with a volume", Route::ContainerVolume, WEB_CLIENTS, Some(1.8)),
-    case("s3-put-4k", "S3 PUT of 4 KiB", Route::S3Put(4 << 10), S3_CLIENTS, None),
-    case("s3-get-4k", "S3 GET of 4 KiB", Route::S3Get(4 << 10), S3_CLIENTS, None),
-    case("s3-put-1m", "S3 PUT of 1 MiB", Route::S3Put(1 << 20), S3_CLIENTS, None),
-    case("s3-get-1m", "S3 GET of 1 MiB", Route::S3Get(1 << 20), S3_CLIENTS, None),
+    case("s3-put-4k", "S3 PUT of 4 KiB", Route::S3Put(4 << 10), S3_CLIENTS, Some(1.0)),
+    case("s3-get-4k", "S3 GET of 4 KiB", Route::S3Get(4 << 10), S3_CLIENTS, Some(1.0)),
+    case("s3-put-1m", "S3 PUT of 1 MiB", Route::S3Put(1 << 20), S3_CLIENTS, Some(1.0)),
+    case("s3-get-1m", "S3 GET of 1 MiB", Route::S3Get(1 << 20), S3_CLIENTS, Some(1.0)),
 ];
 
 pub(super) struct Case {

@@ -14,6 +14,7 @@ use std::{path::PathBuf, time::Duration};
 use anyhow::{Context as _, ensure};
 
 use self::{
+    buckets::Store,
     cases::{CASES, Case, Route, Suite},
     load::Load,
     report::{Report, Row, Sample},
@@ -39,6 +40,9 @@ pub(crate) struct Options {
     /// Another bocage binary to measure in the same rounds; repeatable
     #[arg(long, value_name = "FILE")]
     baseline: Vec<PathBuf>,
+    /// The peer for the S3 rows
+    #[arg(long, default_value = "garage")]
+    s3_peer: Store,
     /// Length of one round of one load
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     seconds: u32,
@@ -59,7 +63,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options, rounds: usize) -
     let mut baselines = options.baseline.iter().map(start).collect::<anyhow::Result<Vec<_>>>()?;
     let (mut subject, mut report) = (Subject::new(bocage.demo()?), Report::default());
     for case in CASES.iter().filter(|case| options.selects(case)) {
-        let (suite, (peer_name, programs)) = (case.route.suite(), peer(case.route));
+        let (suite, (peer_name, programs)) = (case.route.suite(), peer(case.route, options.s3_peer));
         if !subject.supports(suite) || suite == Suite::Containers && !report.finds(&["nginx", "umoci", "busybox"]) {
             report.skipped.push(case.id);
             continue;
@@ -71,7 +75,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options, rounds: usize) -
         }
         let mut servers = Servers::new()?;
         if report.finds(programs) {
-            let load = start_peer(case.route, &mut servers).await.context(peer_name)?;
+            let load = start_peer(case.route, options.s3_peer, &mut servers).await.context(peer_name)?;
             theirs = Some(Side { name: peer_name.into(), load, pids: servers.pids(), rounds: Vec::new() });
         }
         for round in 0..=rounds {
@@ -88,7 +92,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options, rounds: usize) -
 }
 
 /// The peer's name and its programs.
-fn peer(route: Route) -> (&'static str, &'static [&'static str]) {
+fn peer(route: Route, store: Store) -> (&'static str, &'static [&'static str]) {
     match route {
         Route::Hello => ("wasmtime serve", &["wasmtime"]),
         Route::HelloRemote => ("nginx + wasmtime serve", &["nginx", "wasmtime"]),
@@ -97,11 +101,14 @@ fn peer(route: Route) -> (&'static str, &'static [&'static str]) {
         Route::FileHttps => ("Caddy", &["caddy"]),
         Route::Container | Route::ContainerVolume => ("nginx as proxy", &["nginx"]),
         Route::ContainerRemote => ("Traefik", &["nginx", "traefik"]),
-        Route::S3Put(_) | Route::S3Get(_) => ("Garage", &["garage"]),
+        Route::S3Put(_) | Route::S3Get(_) => match store {
+            Store::Garage => ("Garage", &["garage"]),
+            Store::Seaweedfs => ("SeaweedFS", &["weed"]),
+        },
     }
 }
 
-async fn start_peer(route: Route, servers: &mut Servers) -> anyhow::Result<Load> {
+async fn start_peer(route: Route, store: Store, servers: &mut Servers) -> anyhow::Result<Load> {
     let page = |address: String| Load::http1(&address, "localhost", "/index.html");
     let load = match route {
         Route::Hello => page(web::wasmtime(servers).await?),
@@ -112,8 +119,8 @@ async fn start_peer(route: Route, servers: &mut Servers) -> anyhow::Result<Load>
         Route::FileHttps => web::caddy(servers).await?,
         Route::Container | Route::ContainerVolume => page(web::nginx_proxy(&web::app(servers).await?, servers).await?),
         Route::ContainerRemote => page(web::traefik(&web::app(servers).await?, servers).await?),
-        Route::S3Put(bytes) => Load::S3(buckets::garage(bytes, servers).await?),
-        Route::S3Get(bytes) => Load::S3(buckets::garage(bytes, servers).await?.into_reads().await?),
+        Route::S3Put(bytes) => Load::S3(store.start(bytes, servers).await?),
+        Route::S3Get(bytes) => Load::S3(store.start(bytes, servers).await?.into_reads().await?),
     };
     load.ready().await
 }

@@ -43,6 +43,10 @@ impl Servers {
         output(&mut self.command(line)?)
     }
 
+    pub(super) fn run_with(&self, line: &str, input: &str) -> anyhow::Result<String> {
+        output(self.command(line)?.stdin(fs::File::open(self.write("input", input)?)?))
+    }
+
     pub(super) fn exclude_running(&mut self) {
         self.excluded = self.running.len();
     }
