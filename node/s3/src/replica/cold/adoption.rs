@@ -74,15 +74,17 @@ impl Replica {
     }
 
     async fn store_adopted(&self, segments: Vec<(Id, Segment)>) -> Round {
-        if segments.is_empty() {
-            return Round::Settled;
-        }
-        if self.cold.add(segments).await.is_err() {
-            return Round::Waiting;
-        }
-        self.review_segments();
-        self.check_shards();
-        Round::Busy
+        let round = if segments.is_empty() {
+            Round::Settled
+        } else if self.cold.add(segments).await.is_ok() {
+            self.review_segments();
+            self.check_shards();
+            Round::Busy
+        } else {
+            Round::Waiting
+        };
+        lock(&self.cold.unlisted).clear();
+        round
     }
 
     /// The segments that this replica has not declined, and the peers that have each.
@@ -121,6 +123,8 @@ impl Replica {
             }
         }
         let segment = segment.ok_or_else(|| error::unavailable("No peer sent the list of coded chunks."))?;
+        // The peer may release the segment while this replica checks it, and the holders would then delete the shards.
+        lock(&self.cold.unlisted).push(segment.shards);
         if is_vouched {
             return Ok(Some(segment));
         }

@@ -48,8 +48,8 @@ pub(super) struct Cold {
     /// Has the manifests.
     dir: PathBuf,
     catalog: Mutex<Arc<Catalog>>,
-    /// The shards of the segment that is being sealed.
-    unlisted: Mutex<Option<[Id; SLOTS]>>,
+    /// The shards of the segments that are being sealed or adopted. Only the holder of `turn` changes it.
+    unlisted: Mutex<Vec<[Id; SLOTS]>>,
     /// Segments that this replica has released or found false, while a peer still offers them.
     declined: Mutex<BTreeSet<Id>>,
     manifests: Mutex<LruCache<Id, Arc<Segment>>>,
@@ -168,10 +168,10 @@ impl Replica {
 
     /// The shards that this replica needs `holder` to keep. `None` if it does not know the layout.
     pub fn claims(&self, holder: Node) -> Option<Vec<Id>> {
-        // In this order, because a sealed segment enters the catalog before it stops being unlisted.
-        let (layout, unlisted, catalog) = (self.cell.layout()?, *lock(&self.cold.unlisted), self.cold.catalog());
+        // In this order, because a segment enters the catalog before it stops being unlisted.
+        let (layout, unlisted, catalog) = (self.cell.layout()?, lock(&self.cold.unlisted).clone(), self.cold.catalog());
         let slots = layout.holders().filter(|(_, node)| *node == holder);
-        let all = || catalog.summaries().map(|it| it.shards).chain(unlisted);
+        let all = || catalog.summaries().map(|it| it.shards).chain(unlisted.iter().copied());
         Some(slots.flat_map(|(slot, _)| all().map(move |shards| shards[slot])).collect())
     }
 

@@ -54,13 +54,13 @@ impl Replica {
         if segment.chunks().len() == 0 {
             return Ok(false);
         }
-        *lock(&self.cold.unlisted) = Some(segment.shards);
+        lock(&self.cold.unlisted).push(segment.shards);
         self.finish(&segment, &mut uploads).await;
         let stored = match uploads.into_iter().try_for_each(|it| it.result) {
             Ok(()) => self.cold.add(vec![(segment.encode().0, segment)]).await,
             failed => failed,
         };
-        *lock(&self.cold.unlisted) = None;
+        lock(&self.cold.unlisted).clear();
         self.review_segments();
         stored.map(|()| true)
     }
