@@ -12,6 +12,8 @@ const PAUSE_FACTOR: u32 = 19;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// One pause of a pass, and so the longest that it delays a repair.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Of a wait for a bucket's holders, only this much counts as work.
+const COUNTED_WAIT_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(super) struct Duty {
@@ -19,6 +21,9 @@ pub(super) struct Duty {
     /// The end of the last pause. `None` while the pass runs at full speed.
     resumed: Option<Instant>,
     paused: Duration,
+    /// The part of its waits that is not work.
+    waited: Duration,
+    has_leftovers: bool,
     /// No repair was waiting when the scan or the sweep began.
     is_routine: bool,
 }
@@ -41,8 +46,30 @@ impl Duty {
         self.chunks += chunks;
     }
 
-    pub(super) const fn paused(&self) -> Duration {
-        self.paused
+    /// Notes work that has to be tried again soon, although the copy is complete.
+    pub(super) const fn leave_over(&mut self) {
+        self.has_leftovers = true;
+    }
+
+    pub(super) const fn has_leftovers(&self) -> bool {
+        self.has_leftovers
+    }
+
+    /// Runs a step that can wait for minutes, such as behind the repair of a segment.
+    pub(super) async fn wait<T>(&mut self, step: impl Future<Output = T>) -> T {
+        let began = Instant::now();
+        let output = step.await;
+        self.count_wait(began.elapsed());
+        output
+    }
+
+    fn count_wait(&mut self, time: Duration) {
+        self.waited += time.saturating_sub(COUNTED_WAIT_MAX);
+    }
+
+    /// The least time until the next routine pass, so that constant deletions do not keep a node scanning.
+    pub(super) fn rest(&self, elapsed: Duration) -> Duration {
+        (elapsed.saturating_sub(self.paused + self.waited) * (PAUSE_FACTOR + 1)).saturating_sub(self.paused)
     }
 
     /// Whether to stop for a repair, which only a new pass can make. That pass does not give way in turn.
@@ -107,7 +134,15 @@ mod tests {
             assert_eq!(pause.as_millis(), pause_ms);
             now += pause;
         }
-        assert_eq!(duty.paused(), Duration::from_millis(1_038));
+        assert_eq!(duty.paused, Duration::from_millis(1_038));
+    }
+
+    #[test]
+    fn a_long_wait_for_the_holders_earns_no_long_rest() {
+        let mut duty = Duty::default();
+        assert_eq!(duty.rest(Duration::from_secs(1)), Duration::from_secs(20));
+        duty.count_wait(Duration::from_mins(2));
+        assert_eq!(duty.rest(Duration::from_secs(121)), Duration::from_secs(25));
     }
 
     #[test]

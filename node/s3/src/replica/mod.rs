@@ -230,19 +230,20 @@ impl Replica {
 
     async fn maintain(&self) {
         let mut retry = PASS_PAUSE_MIN;
+        let cold_after = || self.cell.layout().and_then(|it| it.cold_after);
         loop {
-            let (began, mut duty) = (Instant::now(), duty::Duty::default());
+            let (began, mut duty, applied) = (Instant::now(), duty::Duty::default(), cold_after());
             let result = self
                 .paced_pass(&mut duty)
                 .await
                 .inspect_err(|error| tracing::debug!(%error, "a bucket's repair is incomplete"));
-            retry = if result.is_ok() { PASS_PAUSE_MIN } else { PASS_PAUSE_MAX.min(retry * 2) };
-            let worked = began.elapsed().saturating_sub(duty.paused());
-            // Constant deletions must not keep a node scanning, but a repair cuts the rest short.
-            let rested = Instant::now() + PASS_PAUSE_MAX.min((worked * 20).saturating_sub(duty.paused()));
+            let is_done = result.is_ok() && !duty.has_leftovers();
+            retry = if is_done { PASS_PAUSE_MIN } else { PASS_PAUSE_MAX.min(retry * 2) };
+            let rested = Instant::now() + PASS_PAUSE_MAX.min(duty.rest(began.elapsed()));
             sleep(PASS_PAUSE_MIN).await;
-            let _ = timeout(if result.is_ok() { PASS_PAUSE_MAX } else { retry }, self.due.notified()).await;
-            while self.health().doubts == 0 && result.is_ok() && Instant::now() < rested {
+            let _ = timeout(if is_done { PASS_PAUSE_MAX } else { retry }, self.due.notified()).await;
+            // A repair cuts the rest short, and so does the tenant's change of coding.
+            while self.health().doubts == 0 && result.is_ok() && cold_after() == applied && Instant::now() < rested {
                 sleep(PASS_PAUSE_MIN).await;
             }
         }

@@ -56,11 +56,18 @@ impl Replica {
         self.paced_pass(&mut duty).await
     }
 
+    #[cfg(test)]
+    pub(crate) async fn pass_has_leftovers(&self) -> bool {
+        let mut duty = Duty::default();
+        self.paced_pass(&mut duty).await.unwrap();
+        duty.has_leftovers()
+    }
+
     pub(super) async fn paced_pass(&self, duty: &mut Duty) -> Result {
         let _turn = self.passing.lock().await;
         let doubts = self.health().doubts;
         duty.begin(doubts > 0);
-        Box::pin(self.adopt_segments()).await;
+        duty.wait(Box::pin(self.adopt_segments())).await;
         let received = lock(&self.size).received;
         let collection = self.on_disk(ChunkSet::collect).await?;
         let mut pass = Pass {
@@ -91,7 +98,9 @@ impl Replica {
         pass.visit_pins(self.pins().await).await;
         let Pass { duty, collection, cold, lost, unrepaired, unmarked, .. } = pass;
         unmarked.map_or(Ok(()), Err)?;
-        Box::pin(self.settle_cold(cold, &collection)).await?;
+        if !duty.wait(Box::pin(self.settle_cold(cold, &collection))).await? {
+            duty.leave_over();
+        }
         self.sweep(collection, duty).await?;
         unrepaired.or((lost > 0).then(|| error::unavailable("No copy of some chunks was found."))).map_or(Ok(()), Err)
     }

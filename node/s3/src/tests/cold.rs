@@ -263,6 +263,35 @@ async fn data_returns_to_the_replicas_when_coding_ends_or_no_shard_is_spare() {
 }
 
 #[tokio::test]
+async fn a_replica_claims_shards_before_it_adopts_their_segment() {
+    let (world, dir) = World::coded(Duration::MAX / 2).await;
+    let (replica, _idle) = Replica::open(dir.path().join("new"), Arc::new(Seat(world.clone(), 7))).await.unwrap();
+    // One voter's word is not enough, so it reads all of the segment first.
+    lock(&world.0).down = [1, 2].into();
+    let mut round = Box::pin(replica.tend());
+    while replica.claims([FIRST_HOLDER; 32]).unwrap().is_empty() {
+        assert!(futures::poll!(&mut round).is_pending());
+        tokio::task::yield_now().await;
+    }
+    assert!(!dir.path().join("new/segments").exists());
+    round.await;
+    assert_eq!(replica.claims([FIRST_HOLDER; 32]).unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_pass_that_cannot_release_a_segment_is_due_again() {
+    let (world, dir) = World::coded(Duration::MAX / 2).await;
+    let (replica, work) = Replica::open(dir.path().join("new"), Arc::new(Seat(world.clone(), 7))).await.unwrap();
+    tokio::spawn(work);
+    assert!(!replica.pass_has_leftovers().await);
+    lock(&world.0).down = (FIRST_HOLDER..FIRST_HOLDER + 3).collect();
+    lock(&world.0).layout.cold_after = None;
+    assert!(replica.pass_has_leftovers().await);
+    lock(&world.0).down.clear();
+    assert!(!replica.pass_has_leftovers().await);
+}
+
+#[tokio::test]
 async fn a_replica_that_lost_its_manifests_takes_them_over_and_copies_no_chunk() {
     let (world, dir) = World::coded(Duration::MAX / 2).await;
     for file in fs::read_dir(dir.path().join("1/segments")).unwrap() {

@@ -88,14 +88,14 @@ impl Marks {
 
 impl Replica {
     /// After a complete scan and before the sweep. A copy of a coded chunk survives the sweep unless its segment stays,
-    /// and all six holders confirm their shards now.
-    pub(in crate::replica) async fn settle_cold(&self, mut marks: Marks, collection: &Collection) -> Result {
+    /// and all six holders confirm their shards now. Returns whether every segment that should go was released.
+    pub(in crate::replica) async fn settle_cold(&self, mut marks: Marks, collection: &Collection) -> Result<bool> {
         if !marks.candidates.is_empty() {
             self.check_shards();
         }
         *lock(&self.cold.candidates) = std::mem::take(&mut marks.candidates);
         if marks.catalog.positions() == 0 {
-            return Ok(());
+            return Ok(true);
         }
         let layout = self.cell.layout().ok_or_else(|| error::unavailable("The bucket's holders are not known yet."))?;
         let whole: std::collections::BTreeSet<_> = {
@@ -103,6 +103,7 @@ impl Replica {
             self.check_holders(&layout).await;
             marks.catalog.summaries().map(|it| it.id).filter(|id| self.available(&layout, id) == SLOTS).collect()
         };
+        let mut is_done = true;
         for (id, Use { indices, kib }) in marks.uses(|id| whole.contains(id)) {
             let is_sparse = marks.catalog.summary(&id).is_some_and(|it| kib * 100 < it.kib * USED_PERCENT_MIN);
             let goes = is_sparse || layout.cold_after.is_none() || self.is_endangered(&layout, &id);
@@ -115,15 +116,14 @@ impl Replica {
                 collection.keep(&chunk.chunk());
             }
             // A repair of this replica comes first, and an export may still read what the scan did not see.
-            if goes
-                && self.health().doubts == 0
-                && Arc::strong_count(&self.exports) == 1
-                && let Err(error) = self.release(&layout, id, used).await
-            {
+            if self.health().doubts > 0 || Arc::strong_count(&self.exports) > 1 {
+                is_done &= !goes;
+            } else if goes && let Err(error) = self.release(&layout, id, used).await {
                 tracing::info!(%error, "cannot copy a bucket's cold data back to this node");
+                is_done = false;
             }
         }
-        Ok(())
+        Ok(is_done)
     }
 
     /// Stores the chunks that are in use here, and then stops claiming the segment's shards.
