@@ -86,10 +86,7 @@ impl View<'_> {
             let (current, all) = (self.current_copies(), self.app.voters().count());
             return Some(format!("{}; {current} of {all} copies are current", fault(by, report)));
         }
-        if let Some(missing) = voters().map(|(_, it)| it.missing_chunks).min().filter(|count| *count > 0) {
-            return Some(format!("some objects are unreadable, because no copy has {missing} of their chunks"));
-        }
-        if let Some(problem) = self.shard_problem() {
+        if let Some(problem) = self.lost_chunks().or_else(|| self.shard_problem()) {
             return Some(problem);
         }
         if self.fullest().is_some_and(|(_, percent)| percent >= FULL_PERCENT) {
@@ -97,6 +94,11 @@ impl View<'_> {
         }
         let (by, problem) = voters().find_map(|(by, it)| Some((by, it.snapshot_problem.as_ref()?)))?;
         Some(format!("snapshots fail at {}: {}", place(&by.into()), clause(problem)))
+    }
+
+    fn lost_chunks(&self) -> Option<String> {
+        let missing = self.reports().filter(|(by, _)| by.votes).map(|(_, it)| it.missing_chunks).min()?;
+        (missing > 0).then(|| format!("some objects are unreadable, because no copy has {missing} of their chunks"))
     }
 
     fn shard_problem(&self) -> Option<String> {
@@ -113,10 +115,11 @@ impl View<'_> {
         })
     }
 
-    /// A sentence about the broken copies that `summary` leaves out, as it does while the instance restarts elsewhere.
+    /// A sentence about the broken copies, lost chunks and missing shards that `summary` leaves out.
     pub(super) fn unmentioned_faults(&self, summary: &str) -> Option<String> {
         let broken = self.reports().filter(|(by, it)| by.votes && it.state.is_broken());
-        let faults: Vec<_> = broken.map(|(by, it)| fault(by, it)).filter(|it| !summary.contains(it)).collect();
+        let faults = broken.map(|(by, it)| fault(by, it)).chain(self.lost_chunks()).chain(self.shard_problem());
+        let faults: Vec<_> = faults.filter(|it| !summary.contains(it)).collect();
         (!faults.is_empty() && self.app.removed.is_none()).then(|| format!(" Also, {}.", faults.join("; ")))
     }
 
@@ -170,7 +173,14 @@ fn fault(by: &Member, report: &DataReport) -> String {
 mod tests {
     use bocage_protocol::{
         app::Record as _,
-        cell::{Description, InstanceState, State, data::Data, fixture, state::RULES_OF_DATA},
+        capacity::Capabilities,
+        cell::{
+            Description, InstanceState, State,
+            data::Data,
+            fixture,
+            shards::Shards,
+            state::{RULES_OF_DATA, RULES_OF_INDEX_2},
+        },
         placement::Volume,
     };
 
@@ -205,6 +215,25 @@ mod tests {
                 let summary = View::of_voter(&app, |_| true).health().summary;
                 assert_eq!([") has failed", ") is full"].map(|it| summary.matches(it).count()), [1, 1], "{summary}");
             }
+        }
+    }
+
+    #[test]
+    fn unreadable_objects_are_named_once_whatever_else_is_wrong() {
+        let mut app = reporting([Current; 3], None);
+        app.rules = RULES_OF_INDEX_2;
+        app.policy.needs = Some(Capabilities::BLOBS | Capabilities::BUCKET);
+        let (mut data, mut shards) = (Data::read(&app).unwrap(), Shards::default());
+        data.members.values_mut().for_each(|it| it.report.missing_chunks = 2);
+        for member in &app.members {
+            shards.reports.entry(member.node).or_default().fewest = Some(3);
+        }
+        data.replacing(&app).apply(&mut app, NodeId::default(), 2);
+        shards.replacing(&app).apply(&mut app, NodeId::default(), 3);
+        for silent in [None, Some(app.members[2].node)] {
+            let summary = View::of_voter(&app, |node| Some(node) != silent).health().summary;
+            let counts = ["no copy has 2", "3 of the 4 shards"].map(|it| summary.matches(it).count());
+            assert_eq!((counts, summary.contains("not responding")), ([1, 1], silent.is_some()), "{summary}");
         }
     }
 
