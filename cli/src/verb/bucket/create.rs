@@ -39,7 +39,7 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(super) allow_degraded: Option<bool>,
     /// Keep objects older than this, such as 30d, as encrypted shards at half the size; off returns to three copies
-    #[arg(long, value_name = "AGE")]
+    #[arg(long, value_name = "AGE", allow_negative_numbers = true)]
     pub(super) cold_after: Option<ColdAfter>,
 }
 

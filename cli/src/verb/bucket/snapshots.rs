@@ -6,7 +6,7 @@ use std::{
 };
 
 use bocage_node::hosting::buckets::POOL;
-use bocage_protocol::id::CellId;
+use bocage_protocol::{cell::shards::SHARDS_NEEDED, id::CellId};
 use bocage_s3::Snapshot;
 use bocage_task::{bridge::Reader, lock};
 use clap::Args;
@@ -166,13 +166,29 @@ impl Restore {
             let digest = lock(&digest).finalize();
             if self.from.is_some() { Ok(()) } else { corroborate(control, held, digest, &all).await }
         };
-        loaded.await.map_err(|it| it.next(format!("run `bocage bucket rm {to}`, and choose a copy with --from")))?;
+        if let Err(failure) = loaded.await {
+            return Err(self.explain(account, failure).await);
+        }
         let (id, secret) = storage.add_key(to, "default", false, None).await?;
         keys::show(control.say, storage.endpoint(Duration::ZERO).await?, Some(to), &id, &secret);
         match pool {
             Some(pool) => keys::link(&pool, &[storage]).await,
             None => Ok(()),
         }
+    }
+
+    /// All copies share the shards, so another one does not help while too few are available.
+    async fn explain(&self, account: Account<'_>, mut failure: Failure) -> Failure {
+        let Self { name, to, .. } = self;
+        let fewest = async { account.bucket(name).await.ok()?.status(name).await.ok()?.shards?.fewest };
+        let Some(fewest) = fewest.await.filter(|it| *it < SHARDS_NEEDED) else {
+            return failure.next(format!("run `bocage bucket rm {to}`, and choose a copy with --from"));
+        };
+        failure.what = format!(
+            "some cold objects of {name} have only {fewest} of the {SHARDS_NEEDED} shards that they need, and {}",
+            failure.what
+        );
+        failure.next(format!("run `bocage bucket rm {to}`, and wait for the holders in `bocage bucket status {name}`"))
     }
 }
 

@@ -125,7 +125,8 @@ fn shards(status: &ShardStatus) -> String {
     let age = status.cold_after_seconds.map(|seconds| say::duration(Duration::from_secs(seconds)));
     let rule = age.map_or("off, and returning to three copies".into(), |age| format!("objects older than {age}"));
     let [coded, stored] = [status.coded_bytes, status.stored_bytes].map(say::in_bytes);
-    let none = if status.cold_after_seconds.is_some() { "none; it takes 64 MiB of cold objects" } else { "none" };
+    let none =
+        if status.cold_after_seconds.is_some() { "none yet; coding begins at 64 MiB of cold objects" } else { "none" };
     let amount = status.fewest.map_or(none.into(), |fewest| {
         format!("{coded} in {stored} of shards; {fewest} of 6 are available, and 4 are needed")
     });

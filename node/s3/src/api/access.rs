@@ -83,8 +83,9 @@ impl Api {
             ensure!(
                 rights.allow(right, path),
                 AccessDenied,
-                "This key lacks the right {:?} for {path:?}.",
-                right.name()
+                "This key lacks the right {:?} for {}.",
+                right.name(),
+                if path.is_empty() { "the whole bucket".into() } else { format!("{path:?}") }
             );
         }
         // Like an AWS account's root user, an unrestricted key can always undo a policy.

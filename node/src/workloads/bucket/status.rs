@@ -99,8 +99,7 @@ impl ShardStatus {
             Some("nothing is coded until seven operators at seven sites within the bucket's home have room")
         } else {
             let is_vacant = !shards.vacancies(&voters, &app.policy).is_empty();
-            is_vacant
-                .then_some("a holder has no successor yet, which needs a further operator within the bucket's home")
+            is_vacant.then_some("a holder awaits a successor. If that lasts, the bucket's home needs another operator")
         };
         (cold_after.is_some() || !holders.is_empty()).then(|| Self {
             cold_after_seconds: cold_after.map(|it| it.as_secs()),
