@@ -135,7 +135,28 @@ fn shards(status: &ShardStatus) -> String {
         return facts;
     }
     let rows = status.holders.iter().map(|it| {
-        [it.slot.to_string(), say::short(&it.node_id), it.operator.clone(), it.jurisdiction.clone(), it.state.clone()]
+        // While nothing is coded, a holder lacks no shard and so counts as complete.
+        let state = if it.state == "complete" && status.fewest.is_none() { "none" } else { &it.state };
+        [it.slot.to_string(), say::short(&it.node_id), it.operator.clone(), it.jurisdiction.clone(), state.into()]
     });
     format!("{facts}\n{}", say::table(["SLOT", "NODE", "OPERATOR", "IN", "SHARDS"], rows))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_holder_is_shown_as_complete_only_once_data_is_coded() {
+        for (fewest, state, shown) in
+            [(None, "complete", "none"), (None, "unreachable", "unreachable"), (Some(6), "complete", "complete")]
+        {
+            let holder = json!({ "slot": 1, "node_id": "ab", "operator": "o", "jurisdiction": "FR", "state": state });
+            let status = json!({ "coded_bytes": 0, "stored_bytes": 0, "fewest": fewest, "holders": [holder] });
+            let text = shards(&serde_json::from_value(status).unwrap());
+            assert_eq!(text.split_whitespace().last(), Some(shown), "{text}");
+        }
+    }
 }
