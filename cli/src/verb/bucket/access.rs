@@ -43,6 +43,12 @@ impl Access {
     }
 }
 
+/// Whether the key may upload but not delete. Without versioning, it can still destroy an object by overwriting it.
+pub(super) fn only_adds(rights: &Rights) -> bool {
+    let has = |right: Right| rights.allowed.contains(right.name());
+    has(Right::Put) && !has(Right::Delete)
+}
+
 pub(super) fn describe(Rights { allowed, prefixes, .. }: &Rights) -> String {
     let allowed = allowed.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
     say::printable(&if prefixes.is_empty() { allowed } else { format!("{allowed} in {}", prefixes.join(", ")) })

@@ -100,6 +100,13 @@ impl Create {
             .next("ask their operators to upgrade"));
         }
         let read_only = rights.as_ref().map_or(self.access.read_only, Rights::is_read_only);
+        if rights.as_ref().is_some_and(access::only_adds) && storage.overwrites(bucket).await.unwrap_or(false) {
+            say::warning(format!(
+                "this key can overwrite objects, because {bucket} keeps no old versions. With a key that has all \
+                 rights, run: aws --endpoint-url \"$AWS_ENDPOINT_URL\" s3api put-bucket-versioning --bucket {bucket} \
+                 --versioning-configuration Status=Enabled"
+            ));
+        }
         let (id, secret) = storage.add_key(bucket, &self.name, read_only, rights).await?;
         show(account.control.say, storage.endpoint(Duration::ZERO).await?, Some(bucket), &id, &secret);
         Ok(())

@@ -97,6 +97,11 @@ impl Storage<'_> {
         Ok(self.status(bucket).await?.buckets.iter().any(|it| it.bucket == bucket))
     }
 
+    /// Whether an upload replaces the object of that name for good.
+    pub(super) async fn overwrites(&self, bucket: &str) -> Result<bool, Failure> {
+        Ok(self.status(bucket).await?.buckets.iter().any(|it| it.bucket == bucket && it.versioning != "enabled"))
+    }
+
     /// A demo's hostnames resolve only in browsers and curl, so there it is the edge's address.
     pub(super) async fn endpoint(&self, certificate_wait: Duration) -> Result<String, Failure> {
         let control = self.account.control;

@@ -82,9 +82,10 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
     let mesh = Demo::isolated(4);
     mesh.sh(CREATE);
     mesh.sh("bocage bucket keys create photos --read-only -o json >reader.json
-        bocage bucket keys create photos --allow put --prefix nightly/ -o json >backup.json
         bocage bucket keys create --tenant -o json >tenant.json
         bocage --key stranger.key bucket create photos -o json >stranger.json");
+    let warned = mesh.sh("bocage bucket keys create photos --allow put --prefix nightly/ -o json 2>&1 >backup.json");
+    assert!(warned.contains("can overwrite objects"), "{warned}");
     mesh.python("-m api");
     mesh.sh(&format!("{CLIENTS}; set -a; eval \"$(bocage bucket create backups)\"; bash $PYTHONPATH/clients.sh"));
     assert_eq!(mesh.listing("reader.json", 3), "200");
