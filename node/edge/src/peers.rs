@@ -16,6 +16,11 @@ pub trait Peers: Send + Sync + 'static {
     /// Whether a new stream to the peer would go through a relay.
     fn is_relayed(&self, peer: NodeId) -> bool;
 
+    /// Whether a new stream to the peer would use a direct TCP connection instead of QUIC.
+    fn is_over_tcp(&self, _peer: NodeId) -> bool {
+        false
+    }
+
     /// Probes the link often while the guard lives, so that a dead peer is detected quickly.
     fn probe(&self, peer: NodeId) -> Box<dyn Send>;
 }

@@ -43,11 +43,31 @@ enum Slot {
     Empty,
     Http2 {
         sender: SendRequest<Bytes>,
-        relayed: bool,
+        path: Path,
     },
     Http1 {
         until: Instant,
     },
+}
+
+/// A stream stays on the path that it was opened on, so a new path needs a new connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Path {
+    Quic,
+    Tcp,
+    Relayed,
+}
+
+impl Path {
+    fn to(peers: &dyn Peers, peer: NodeId) -> Self {
+        if peers.is_relayed(peer) {
+            Self::Relayed
+        } else if peers.is_over_tcp(peer) {
+            Self::Tcp
+        } else {
+            Self::Quic
+        }
+    }
 }
 
 /// Sends one request.
@@ -66,23 +86,22 @@ pub(super) struct SendError {
 impl Pool {
     /// What [`Self::sender`] would return, if that is an open HTTP/2 connection.
     pub(super) fn connected(&self, peers: &dyn Peers, peer: NodeId) -> Option<Sender> {
-        let is_relayed = peers.is_relayed(peer);
+        let current = Path::to(peers, peer);
         let slots = bocage_task::lock(&self.0);
         let mut slot = slots.get(&peer)?.try_lock().ok()?;
         match (slot.is_usable(), &*slot) {
-            (true, Slot::Http2 { sender, relayed }) if *relayed == is_relayed => Some(Sender::Http2(sender.clone())),
+            (true, Slot::Http2 { sender, path }) if *path == current => Some(Sender::Http2(sender.clone())),
             _ => None,
         }
     }
 
     pub(super) async fn sender(&self, peers: &dyn Peers, peer: NodeId) -> Result<Sender, BoxError> {
         let mut slot = self.slot(peer).lock_owned().await;
-        let is_relayed = peers.is_relayed(peer);
-        // A stream stays on the path that it was opened on, so a new path needs a new connection.
-        if !slot.is_usable() || matches!(*slot, Slot::Http2 { relayed, .. } if relayed != is_relayed) {
+        let current = Path::to(peers, peer);
+        if !slot.is_usable() || matches!(*slot, Slot::Http2 { path, .. } if path != current) {
             let stream = peers.connect(peer).await?;
             *slot = match Box::pin(probe(stream)).await {
-                Ok(sender) => Slot::Http2 { sender, relayed: is_relayed },
+                Ok(sender) => Slot::Http2 { sender, path: current },
                 Err(_) => Slot::Http1 { until: Instant::now() + PROBE_AGAIN },
             };
         }

@@ -51,6 +51,7 @@ struct Key {
     is_wide: bool,
     /// A stream stays on the path that it was opened on, so a new path needs a new session.
     is_relayed: bool,
+    is_over_tcp: bool,
 }
 
 /// It stays open while a connection holds it.
@@ -96,7 +97,8 @@ impl Connections {
         opening: &Opening,
     ) -> Result<(Channel, Arc<Session>), Declined> {
         let is_relayed = bocage_edge::Peers::is_relayed(&self.host.mesh, peer);
-        let key = Key { peer, lane: opening.cell.0[0] % LANES, is_wide, is_relayed };
+        let is_over_tcp = bocage_edge::Peers::is_over_tcp(&self.host.mesh, peer);
+        let key = Key { peer, lane: opening.cell.0[0] % LANES, is_wide, is_relayed, is_over_tcp };
         let session = self.sessions.get(key);
         let exchange = async {
             let sender = timeout(HANDSHAKE_MAX, session.sender.get_or_try_init(|| self.dial(key, session.clone())));

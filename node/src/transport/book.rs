@@ -21,6 +21,7 @@ const SWITCH_AFTER: Duration = Duration::from_secs(1);
 const CLOSE_AFTER: Duration = Duration::from_secs(3);
 
 /// At the latest; what is still under way then breaks. Long enough for a large component or a slow answer.
+/// A TCP connection that QUIC has replaced costs no third party anything, so it stays for as long as it has streams.
 const CLOSE_AFTER_MAX: Duration = Duration::from_mins(2);
 
 /// One connection.
@@ -92,13 +93,18 @@ impl Book {
         self.peers.remove(&peer).unwrap_or_default().into_iter().map(|connection| connection.id).collect()
     }
 
-    pub(super) fn has(&self, peer: NodeId) -> bool {
-        self.peers.contains_key(&peer)
+    /// Whether a connection has this carrier or a better one.
+    pub(super) fn has(&self, peer: NodeId, carrier: Carrier) -> bool {
+        self.peers.get(&peer).is_some_and(|all| all.iter().any(|it| it.carrier <= carrier))
     }
 
     /// A connection from node to node.
     pub(super) fn direct(&self, peer: NodeId) -> Option<&Connection> {
         self.peers.get(&peer)?.iter().find(|connection| connection.carrier != Carrier::Relayed)
+    }
+
+    pub(super) fn by_tcp(&self, peer: NodeId) -> impl Iterator<Item = ConnectionId> {
+        self.peers.get(&peer).into_iter().flatten().filter(|it| it.carrier == Carrier::Tcp).map(|it| it.id)
     }
 
     pub(super) fn get(&self, peer: NodeId, id: ConnectionId) -> Option<&Connection> {
@@ -149,7 +155,8 @@ impl Book {
             }
             if age >= CLOSE_AFTER {
                 // Only its dialler closes a connection: so the two sides never close one each and lose the link.
-                let done = |connection: &&Connection| age >= CLOSE_AFTER_MAX || !is_busy(connection.id);
+                let may_stay = |it: &Connection| it.carrier == Carrier::Tcp && connections[0].carrier == Carrier::Quic;
+                let done = |it: &&Connection| (age >= CLOSE_AFTER_MAX && !may_stay(it)) || !is_busy(it.id);
                 let spare = connections.iter().skip(1).filter(|connection| connection.dialled).filter(done);
                 settled.extend(spare.map(|connection| Settle::Close(connection.id)));
             }
@@ -214,6 +221,16 @@ mod tests {
         book.opened(peer, connection(1, Carrier::Tcp, true, start));
         book.opened(peer, connection(2, Carrier::Quic, true, start));
         assert_eq!(book.settle(start + CLOSE_AFTER, |_| false), [Settle::Switch(peer, id(2)), Settle::Close(id(1))]);
+    }
+
+    #[test]
+    fn a_move_to_quic_breaks_no_stream_on_tcp() {
+        let (peer, start) = (NodeId([2; 32]), Instant::now());
+        let mut book = Book::new(NodeId([1; 32]));
+        book.opened(peer, connection(1, Carrier::Tcp, true, start));
+        book.opened(peer, connection(2, Carrier::Quic, true, start));
+        assert_eq!(book.settle(start + CLOSE_AFTER_MAX, |_| true), [Settle::Switch(peer, id(2))]);
+        assert_eq!(book.settle(start + CLOSE_AFTER_MAX, |_| false), [Settle::Close(id(1))]);
     }
 
     #[test]

@@ -25,6 +25,10 @@ impl Peers for Mesh {
         self.over(peer).is_some_and(Over::is_relayed)
     }
 
+    fn is_over_tcp(&self, peer: NodeId) -> bool {
+        self.over(peer) == Some(Over::Tcp)
+    }
+
     fn probe(&self, peer: NodeId) -> Box<dyn Send> {
         Box::new(self.watch(peer))
     }

@@ -295,8 +295,8 @@ impl Mesh {
     }
 
     /// Makes a link, by QUIC if one of the addresses answers by it, else by TCP; or through a relay. A direct connection
-    /// takes the place of a relayed one. Answered by `Link`: `Up`, `Moved` or `Unreachable`; by nothing when such a
-    /// connection stands already or is being made.
+    /// takes the place of a relayed one, and QUIC that of TCP. Answered by `Link`: `Up`, `Moved` or `Unreachable`; by
+    /// nothing when no address would give a better connection than one that stands, or one is being made.
     ///
     /// # Errors
     /// When too much is asked of the transport at once; nothing was done.

@@ -184,7 +184,9 @@ impl Task {
         }
         self.settle_at = now + SETTLE_EVERY;
         let streams = &self.swarm.behaviour().streams;
-        let is_busy = |id| streams.opener(id).is_some_and(|opener| opener.is_busy());
+        // A reservation is tied to its connection, and the relay uses only the primary. Closing a spare one renews it.
+        let to_relays: Vec<_> = self.reserved.keys().flat_map(|relay| self.book.by_tcp(*relay)).collect();
+        let is_busy = |id| !to_relays.contains(&id) && streams.opener(id).is_some_and(|opener| opener.is_busy());
         for settle in self.book.settle(now, is_busy) {
             match settle {
                 Settle::Switch(peer, id) => self.prefer(peer, id).await,
@@ -221,16 +223,15 @@ impl Task {
         }
     }
 
-    fn is_connected(&self, peer: NodeId, path: PathKind) -> bool {
-        match path {
-            PathKind::Direct => self.book.direct(peer).is_some(),
-            PathKind::Relayed => self.book.has(peer),
-        }
-    }
-
-    async fn dial(&mut self, peer: NodeId, path: PathKind, addresses: Vec<Multiaddr>) {
+    /// Dials only the addresses that would improve on the connections that exist.
+    async fn dial(&mut self, peer: NodeId, path: PathKind, mut addresses: Vec<Multiaddr>) {
         let now = Instant::now();
-        if self.is_connected(peer, path) || self.dialing.has(peer, path, now) {
+        let worst = if path == PathKind::Direct { Carrier::Tcp } else { Carrier::Relayed };
+        let is_connected = self.book.has(peer, worst);
+        if is_connected {
+            addresses.retain(|it| carrier_of(it).is_some_and(|carrier| !self.book.has(peer, carrier)));
+        }
+        if (is_connected && addresses.is_empty()) || self.dialing.has(peer, path, now) {
             return;
         }
         if peer == self.shared.node {
@@ -325,7 +326,7 @@ impl Task {
 
     async fn on_lookup(&mut self, Lookup { id, attempt, error }: Lookup) {
         let peer = attempt.peer;
-        if !attempt.addresses.is_empty() && !self.is_connected(peer, attempt.path) {
+        if !attempt.addresses.is_empty() && !self.book.has(peer, attempt.carrier) {
             self.attempt(attempt).await;
         }
         self.end_attempt(peer, id, &error).await;

@@ -617,6 +617,28 @@ fn through(relay: &Peer) -> Path {
 const WIDE: RelayConfig = RelayConfig { bytes_per_second_max: 64 << 20, peer_bytes_per_second_max: 64 << 20 };
 
 #[tokio::test]
+async fn a_tcp_link_moves_to_quic_and_is_never_down() {
+    let (mut one, mut two) = (peer(1, &[QUIC]).await, peer(2, &[QUIC, TCP]).await);
+    let tcp = two.addresses.iter().filter(|it| it.contains("/tcp/")).cloned().collect();
+    one.mesh.dial(two.node(), &Path::Direct(tcp)).unwrap();
+    tokio::join!(one.up(), two.up());
+    introduced(&one, &two);
+    assert_eq!(one.mesh.over(two.node()), Some(Over::Tcp));
+
+    one.dial(&two);
+    for side in [&mut one, &mut two] {
+        loop {
+            match link(&mut side.inbox).await.1 {
+                LinkChange::Moved { over: Over::Quic, .. } => break,
+                change => assert_ne!(change, LinkChange::Down),
+            }
+        }
+    }
+    one.mesh.send(two.node(), WIRE_NEWEST, &request(7));
+    assert_eq!(two.frame().await.1, request(7));
+}
+
+#[tokio::test]
 async fn a_link_through_a_relay_moves_to_a_direct_connection_and_is_never_down() {
     let (relay, mut one, mut two) = around_a_relay(WIDE).await;
     let over = Over::Relay(relay.node());

@@ -15,9 +15,9 @@ use crate::{
 
 /// A relayed link is tried directly for the first time after so long: the peer's other addresses may work from here.
 const DIRECT_FIRST: Duration = Duration::from_secs(1);
-/// Then again after this, doubled up to [`DIRECT_MAX`].
+/// Then again after this, doubled up to [`DIRECT_MAX`]. A TCP link waits this long at first, as QUIC has just failed.
 const DIRECT_AGAIN: Duration = Duration::from_secs(15);
-/// A relayed link is tried directly at least so often.
+/// A relayed link is tried directly, and a TCP link by QUIC, at least so often.
 const DIRECT_MAX: Duration = Duration::from_mins(10);
 /// What went wrong is kept in so many characters.
 const WHY_MAX: usize = 200;
@@ -108,7 +108,7 @@ pub(super) struct Peer {
     pub(super) left_alone: bool,
     /// What the link goes over, while there is one.
     pub(super) over: Option<Over>,
-    /// When a relayed link is next tried directly, and how often it was.
+    /// When a relayed link is next tried directly, or a TCP link by QUIC, and how often it was.
     pub(super) direct_at: Option<Instant>,
     direct_tries: u32,
     /// Why there is no direct link, as last tried by dialling.
@@ -205,6 +205,9 @@ impl Peer {
         if !over.is_relayed() {
             (self.direct_at, self.direct_tries) = (None, 0);
             (self.direct_failed, self.punch_failed) = (None, None);
+            if over == Over::Tcp {
+                self.tries_directly(now);
+            }
         } else if !was_relayed {
             self.direct_at = Some(now + DIRECT_FIRST);
         }

@@ -535,6 +535,25 @@ fn a_relayed_link_is_tried_directly_ever_more_rarely_and_moves_without_going_dow
 }
 
 #[test]
+fn a_tcp_link_is_dialled_again_ever_more_rarely_until_it_moves_to_quic() {
+    let (mut reach, other) = (reach(&[]), identity(3, mesh()));
+    let (peer, addresses) = (other.node(), vec![PUBLIC.to_owned()].into());
+    step(&mut reach, at(0), Input::Addresses { peer, addresses, source: Source::Signed });
+    step(&mut reach, at(0), Input::Link { peer, change: LinkChange::Up { address: None, over: Over::Tcp } });
+    step(&mut reach, at(0), Input::Hello { from: peer, hello: hello_of(&other, mesh(), WALL) });
+    want(&mut reach, 0, peer, true);
+    for second in [15, 45, 105] {
+        let (now, outputs) = tick(&mut reach);
+        assert_eq!((now.instant, dials(&outputs)), (at(second * 1_000).instant, vec![PathKind::Direct]));
+        step(&mut reach, now, Input::Link { peer, change: failed(PathKind::Direct) });
+        assert!(reach.admits(peer), "a failed dial leaves the link up");
+    }
+    step(&mut reach, at(106_000), Input::Link { peer, change: LinkChange::Moved { address: None, over: Over::Quic } });
+    reach.handle_timeout(at(3_600_000));
+    assert_eq!(dials(&drain(&mut reach)), []);
+}
+
+#[test]
 fn who_lies_about_where_others_are_costs_a_bounded_number_of_dials() {
     let (mut reach, other) = (reach(&[]), identity(3, mesh()).node());
     for number in 0..1_000 {

@@ -1,5 +1,6 @@
 //! Nodes behind NATs, in network namespaces with nft masquerade, as real processes: through a relay at once, directly where
 //! both NATs allow it, and on without the relay. Needs root, iproute2 and nftables; without them it fails and says so.
+mod fallback;
 mod hosters;
 
 use std::time::{Duration, Instant};

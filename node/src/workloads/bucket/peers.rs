@@ -230,6 +230,10 @@ impl Peers for Lane {
         self.0.is_relayed(peer)
     }
 
+    fn is_over_tcp(&self, peer: NodeId) -> bool {
+        self.0.is_over_tcp(peer)
+    }
+
     fn probe(&self, peer: NodeId) -> Box<dyn Send> {
         self.0.probe(peer)
     }
