@@ -25,6 +25,8 @@ pub(super) struct Clocks {
     pub(super) off: bool,
     /// It was set ahead, and is not believed before.
     doubted_until: Instant,
+    /// The time just before the wall clock was set back. It is forgotten once the peers agree with the clock.
+    set_back_from: Option<Now>,
     distrusted: Option<Distrust>,
     /// That cell time is far ahead is not said again before.
     quiet_until: Instant,
@@ -67,6 +69,18 @@ impl Replica {
             self.clocks.doubted_until = now.instant + JUDGED_WITHIN;
             self.leading.woke(now.instant);
         }
+        let clocks = &mut self.clocks;
+        clocks.set_back_from.take_if(|it| !clocks.off && now.instant > it.instant + JUDGED_WITHIN);
+        let expected = self.now.wall + now.instant.since(self.now.instant);
+        if expected > now.wall + SET_AHEAD_MIN {
+            clocks.set_back_from.get_or_insert(Now { instant: now.instant, wall: expected });
+        }
+    }
+
+    /// The wall clock, or what it would show had it not been set back. No peer can move it.
+    pub(super) fn steady_wall(&self) -> Timestamp {
+        let continued = self.clocks.set_back_from.map(|it| it.wall + self.now.instant.since(it.instant));
+        continued.map_or(self.now.wall, |it| it.max(self.now.wall))
     }
 
     /// This node's clock is off, or right again. Cell time has stood still meanwhile, if it leads.

@@ -42,7 +42,7 @@ impl Replica {
     /// Cuts an append short before the first unconfirmed leap. Returns whether anything is left of it.
     pub(in crate::cell::replica) fn hold_back_leaps(&mut self, from: NodeId, message: &mut RaftMessage) -> bool {
         let stamp = |entry: &LogEntry| if entry.kind == 0 { letter::stamp(&entry.data) } else { Timestamp(0) };
-        let limit = self.now.wall + LEAP_MAX;
+        let limit = self.steady_wall() + LEAP_MAX;
         if !self.is_guarded() || message.entries.iter().all(|it| stamp(it) <= limit) {
             return true;
         }

@@ -432,6 +432,34 @@ fn a_leap_does_not_wait_for_a_node_that_has_lost_its_replica() {
 }
 
 #[test]
+fn a_follower_whose_clock_is_set_back_keeps_its_leader() {
+    let Story { mut world, .. } = Story::new(1);
+    world.sites.iter_mut().for_each(|it| it.wall_ahead = Duration::from_hours(1));
+    world.run(20 * SECOND);
+    let follower = (world.leading() + 1) % 3;
+    let before = world.applied(follower);
+    world.sites[follower].wall_ahead = Duration::ZERO;
+    world.input(follower, Input::ClockOff(true));
+    assert_eq!(world.run_until(20 * SECOND, |world| world.replica(follower).leader().is_none()), None);
+    assert!(world.applied(follower) > before + 20);
+}
+
+#[test]
+fn a_corrected_clock_allows_no_leap() {
+    let mut story = Story::new(5);
+    let (victim, world) = (story.honest[0], &mut story.world);
+    world.stop_clients();
+    for (wall_ahead, is_off) in [(Duration::from_hours(24 * 365 * 100), true), (Duration::ZERO, false)] {
+        world.sites[victim].wall_ahead = wall_ahead;
+        world.input(victim, Input::ClockOff(is_off));
+        world.run(2 * SECOND);
+    }
+    story.leap(victim);
+    story.pass(1);
+    assert!(story.world.state(victim).time() <= story.world.clock().wall);
+}
+
+#[test]
 fn repeating_a_leap_gains_nothing_while_the_third_voter_answers() {
     let mut story = Story::new(5);
     story.world.stop_clients();
