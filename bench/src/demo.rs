@@ -68,6 +68,7 @@ pub(crate) struct App {
 
 /// An app with one instance.
 pub(crate) struct Deployed {
+    pub(crate) name: String,
     pub(crate) host: String,
     pub(crate) node: Node,
     pub(crate) is_at_leader: bool,
@@ -128,7 +129,7 @@ impl Demo {
         let host = deployed["host"].as_str().context("the deploy names no hostname")?.to_owned();
         let status = self.run(&["status", app])?;
         let node = self.node(status["instances"][0]["node_id"].as_str().context("no instance runs")?)?;
-        Ok(Deployed { host, is_at_leader: status["cells"][0]["leader"] == node.node_id, node })
+        Ok(Deployed { name: app.to_owned(), host, is_at_leader: status["cells"][0]["leader"] == node.node_id, node })
     }
 
     pub(crate) fn deploy_component(&self, app: &str, component: &[u8], lines: &str) -> anyhow::Result<Deployed> {
@@ -155,6 +156,18 @@ impl Demo {
         // An answer names its node by the first characters only.
         let found = self.said.nodes.iter().find(|node| node.node_id.starts_with(node_id));
         found.cloned().context("a node that is none of the demo's")
+    }
+
+    pub(crate) fn has_only_quic_links(&self) -> anyhow::Result<bool> {
+        for node in &self.said.nodes {
+            // Its exit status also reflects findings that do not matter here.
+            let output = command(&self.binary, self.home(), &["doctor", "--node", &node.control]).output()?;
+            let health: Value = serde_json::from_slice(&output.stdout).context("bocage doctor")?;
+            if !(0..self.said.nodes.len() - 1).all(|peer| health["peers"][peer]["path"] == "quic") {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Nodes on which an instance runs.

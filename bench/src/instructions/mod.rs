@@ -29,6 +29,7 @@ const PATHS: [(&str, Route, usize); 8] = [
 ];
 const RISE_MAX: f64 = 1.1;
 const IDLE: Duration = Duration::from_secs(5);
+const QUIC_WITHIN: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct Options {
@@ -67,6 +68,7 @@ async fn count_paths(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<(&'stat
     let (demo, mut counts) = (&subject.demo, Vec::new());
     for ((name, route, requests), load) in PATHS.into_iter().zip(loads) {
         let send = |requests| load.send(1, requests)?.successes(route.body_bytes()).map(drop).context(name);
+        await_quic(demo)?;
         send(requests / 4)?;
         // Heartbeats and timers cost per second, so a slow machine would charge each request more for them.
         let (idle, idle_s) = during(demo, || {
@@ -80,8 +82,24 @@ async fn count_paths(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<(&'stat
             Ok(((all - background) / count(requests)).round())
         };
         counts.push((name, (0..runs).map(run).collect::<anyhow::Result<_>>()?));
+        ensure!(
+            demo.has_only_quic_links()?
+                && (!matches!(route, Route::Put | Route::Get) || subject.is_probe_at_leader()?),
+            "{name} cannot be compared, because a link or the leader changed\nRun it again on an idle machine"
+        );
     }
     Ok(counts)
+}
+
+/// A link that breaks under callgrind's load may return over TCP, which takes more instructions.
+fn await_quic(demo: &Demo) -> anyhow::Result<()> {
+    let began = Instant::now();
+    while !demo.has_only_quic_links()? {
+        ensure!(began.elapsed() < QUIC_WITHIN, "a link does not return to QUIC\nAllow UDP on loopback");
+        eprintln!("waiting for a link to return to QUIC");
+        std::thread::sleep(IDLE);
+    }
+    Ok(())
 }
 
 /// Instructions and seconds.

@@ -85,18 +85,25 @@ impl Subject {
         load.ready().await
     }
 
+    /// Whether the node of the instance that takes puts and gets still leads its cell.
+    pub(crate) fn is_probe_at_leader(&self) -> anyhow::Result<bool> {
+        let probe = self.apps.get(&App::Probe).context("the probe is not deployed")?;
+        Ok(self.demo.run(&["status", &probe.name])?["cells"][0]["leader"] == probe.node.node_id)
+    }
+
     async fn deploy(&self, app: App) -> anyhow::Result<Deployed> {
         let (demo, home) = (&self.demo, self.demo.home());
         // The reservation is the container's CPU weight.
         let nginx = || anyhow::Ok(format!("container.image = '{}'\nresources.cpu = 1", image(home, "nginx")?));
         match app {
             App::Hello => demo.deploy_component("hello", HELLO, ""),
-            App::Probe => Ok(self.probe_at_leader("probe")?.1),
+            App::Probe => self.probe_at_leader("probe"),
             App::FourProbes => {
-                let (name, app) = self.probe_at_leader("spread")?;
-                demo.run(&["scale", &name, "--min", "4", "--max", "4"])?;
+                let app = self.probe_at_leader("spread")?;
+                let name = &app.name;
+                demo.run(&["scale", name, "--min", "4", "--max", "4"])?;
                 retry(async || {
-                    let status = demo.run(&["status", &name])?;
+                    let status = demo.run(&["status", name])?;
                     ensure!((0..4).all(|it| status["instances"][it]["state"] == "running"), "{name} does not scale");
                     Ok(())
                 })
@@ -113,12 +120,12 @@ impl Subject {
         }
     }
 
-    /// Returns the app's name too. Any other placement adds a hop, and would not compare with other runs.
-    fn probe_at_leader(&self, prefix: &str) -> anyhow::Result<(String, Deployed)> {
+    /// Any other placement adds a hop, and would not compare with other runs.
+    fn probe_at_leader(&self, prefix: &str) -> anyhow::Result<Deployed> {
         for name in (0..PLACEMENTS_MAX).map(|attempt| format!("{prefix}-{attempt}")) {
             let app = self.demo.deploy_component(&name, PROBE, "")?;
             if app.is_at_leader {
-                return Ok((name, app));
+                return Ok(app);
             }
             self.demo.run(&["rm", &name, "--yes"])?;
         }
