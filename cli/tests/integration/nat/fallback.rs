@@ -10,6 +10,8 @@ use crate::common::{
 
 const BLOCK_UDP: &str =
     "nft 'table inet wall { chain in { type filter hook input priority 0; ip protocol udp drop; }; }'";
+/// Longer than a QUIC handshake may take. A dial that began under the block could otherwise succeed after it.
+const QUIC_DIALS_END: Duration = Duration::from_secs(6);
 
 impl Demo {
     fn all_links_use(&self, path: &str) -> bool {
@@ -42,6 +44,7 @@ fn links_return_from_tcp_to_quic_and_no_request_fails() {
 
     mesh.sh(BLOCK_UDP);
     within(PATIENT, "the links fall back", || all_serve() && mesh.all_links_use("tcp") && all_serve());
+    sleep(QUIC_DIALS_END);
     assert!(mesh.has_tcp_links());
 
     mesh.sh("nft delete table inet wall");
