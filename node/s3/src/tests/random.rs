@@ -91,6 +91,21 @@ async fn run(seed: usize) {
     assert_eq!(world.buffered(), [], "seed {seed}");
     let versions = models.iter().flat_map(BTreeMap::values).map(Vec::len).sum::<usize>();
     assert_eq!(world.client(0).usage().await.0, versions as u64, "seed {seed}");
+    read_from_each_replica(world, &models, seed).await;
+    // Repair hides a faulty release unless all replicas release at once, which the random faults seldom cause.
+    for cold_after in [Some(Duration::ZERO), None].into_iter().filter(|_| is_coded) {
+        lock(&world.0).layout.cold_after = cold_after;
+        world.settle().await;
+        // An upload that a fault interrupted stays for an hour.
+        let files = (FIRST_HOLDER..FIRST_HOLDER + 6).flat_map(|holder| super::cold::files(dir.path(), holder));
+        let shards: Vec<_> = files.filter(|it| it.extension().is_none_or(|it| it != "part")).collect();
+        assert_eq!(shards.is_empty(), cold_after.is_none(), "seed {seed}: {shards:?}");
+        read_from_each_replica(world, &models, seed).await;
+    }
+}
+
+/// With the other replicas and two holders down.
+async fn read_from_each_replica(world: &Arc<World>, models: &[BTreeMap<String, Versions>], seed: usize) {
     for node in 0..3 {
         lock(&world.0).down = (0..3).filter(|other| *other != node).collect();
         let holders = lock(&world.0).layout.holders().map(|(_, [node, ..])| node).collect::<Vec<_>>();
@@ -100,6 +115,7 @@ async fn run(seed: usize) {
             assert!(read_versions(&world.client(0), key).await.unwrap() == *versions, "seed {seed}, {key}");
         }
     }
+    lock(&world.0).down.clear();
 }
 
 /// One fault. At most two holders lack their shards at any time: one that keeps losing them, and one that is down.
