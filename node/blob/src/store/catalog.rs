@@ -102,6 +102,10 @@ impl Catalog {
         lock(&self.entries).iter().filter(|(_, entry)| entry.owner == owner).map(|(root, _)| *root).collect()
     }
 
+    pub(super) fn has_only(&self, roots: &HashSet<Hash>) -> bool {
+        lock(&self.entries).keys().all(|root| roots.contains(root))
+    }
+
     /// `None` if the manifest is unknown or corrupt. A corrupt one keeps its entry until it is replaced or expires.
     pub(super) fn load(&self, root: Hash) -> Result<Option<Arc<Tree>>> {
         let Some((owner, decoded)) = self.with(root, |entry| (entry.owner, entry.decoded.upgrade())) else {

@@ -74,6 +74,12 @@ impl Store {
         failure.map_or(Ok(freed), Err)
     }
 
+    /// Whether every tree and open upload is among `roots`. It tells whether a collection has spared others.
+    #[must_use]
+    pub fn has_only(&self, roots: &[Hash]) -> bool {
+        self.0.catalog.has_only(&roots.iter().copied().collect())
+    }
+
     /// Deletes these trees at once, and every chunk of the owner that no other tree lists. Returns false if it has to
     /// be repeated, because one of them is still held or a manifest is corrupt.
     pub fn erase(&self, owner: Owner, roots: &[Hash]) -> Result<bool> {

@@ -31,7 +31,8 @@ pub use self::reader::Reader;
 pub use self::set::{ChunkSet, Collection};
 pub use self::writer::Writer;
 
-/// Cheap to clone. Methods block on disk I/O, except `set_quota`, `usage`, `total_usage`, `reader` and `writer`.
+/// Cheap to clone. Methods block on disk I/O, except `set_quota`, `usage`, `total_usage`, `has_only`, `reader` and
+/// `writer`.
 #[derive(Clone)]
 pub struct Store(Arc<Shared>);
 

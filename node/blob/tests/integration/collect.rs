@@ -27,12 +27,14 @@ fn recent_uploads_and_open_readers_stay() {
     let ((_dir, store), open) = (store(), local(OWNER, &[(2, 100)]));
     let reader = store.reader(&store.import(&local(OWNER, &[(1, 100)])).unwrap(), "1").unwrap();
     assert_eq!(store.collect(&[], Duration::ZERO).unwrap(), 0);
+    assert!(!store.has_only(&[]) && store.has_only(&[local(OWNER, &[(1, 100)]).tree().root()]));
     drop(reader);
     let batch = open.batches(&store.begin(open.tree().clone()).unwrap()).next().unwrap().unwrap();
     store.put_batch(open.tree().root(), &batch).unwrap();
     assert_eq!(store.collect(&[], Duration::from_hours(1)).unwrap(), 0);
     store.collect(&[], Duration::ZERO).unwrap();
     assert_eq!(store.total_usage(), 0);
+    assert!(store.has_only(&[]));
 }
 
 #[test]

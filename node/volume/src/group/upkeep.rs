@@ -90,7 +90,7 @@ impl Group {
     async fn collect_garbage(&self) {
         let (mut changes, mut pause) = (self.control.subscribe(), RETRY_MIN);
         loop {
-            let (control, is_done) = (self.control(), self.collect().await.is_ok());
+            let (control, is_done) = (self.control(), matches!(self.collect().await, Ok(true)));
             pause = if is_done { RETRY_MIN } else { RETRY_MAX.min(2 * pause) };
             tokio::select! {
                 () = sleep(if is_done { UPKEEP_EVERY } else { pause }) => {}
@@ -100,8 +100,9 @@ impl Group {
         }
     }
 
-    /// Deletes the blobs that are neither listed nor in use.
-    pub(super) async fn collect(&self) -> Result<()> {
+    /// Deletes the blobs that are neither listed nor in use. Returns false if it has to be repeated, because an
+    /// unlisted one is in use: nothing reports the end of a read or a transfer.
+    pub(super) async fn collect(&self) -> Result<bool> {
         let turn = self.collecting.clone().lock_owned().await;
         // Before the state is read, so that a new snapshot is always in one of the two.
         lock(&self.unlisted).retain(|_, (_, until)| boot_time() < *until);
@@ -114,7 +115,12 @@ impl Group {
             (replica.has_replayed() && (replica.is_current() || running.is_full)).then(|| roots.collect::<Vec<_>>())
         });
         let (roots, blobs) = (roots.await?.ok_or_else(Error::no_quorum)?, self.blobs()?);
-        try_blocking(move || Ok(blobs.collect(&roots, Duration::ZERO).map(|_| drop(turn))?)).await
+        try_blocking(move || {
+            blobs.collect(&roots, Duration::ZERO)?;
+            drop(turn);
+            Ok(blobs.has_only(&roots))
+        })
+        .await
     }
 
     async fn take_dailies(self: &Arc<Self>) {

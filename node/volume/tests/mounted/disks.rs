@@ -140,6 +140,23 @@ fn a_snapshot_that_no_quorum_has_room_for_is_refused_and_freed() {
     until(|| pack_bytes(&cluster, 0) == 0);
 }
 
+#[test]
+fn a_snapshot_that_is_deleted_during_a_copy_is_freed_when_the_copy_ends() {
+    let mut cluster = Cluster::new(1, 16 * MIB);
+    let (_writer, data) = cluster.attach(0, 1);
+    write_synced(data.join("file"), &noise(1, 4 * MIB)).unwrap();
+    cluster.start(1);
+    cluster.change(|desired| desired.learners = nodes([1]));
+    cluster.await_state(1, ReplicaState::Current);
+    let sent = || cluster.network.lock().unwrap().uplinks[&0].0;
+    let before = sent();
+    cluster.network.lock().unwrap().bytes_per_second = 2 * MIB;
+    let snapshot = cluster.run(cluster.client(0).snapshot(GROUP)).unwrap();
+    until(|| sent() > before + MIB);
+    cluster.run(cluster.client(0).delete_snapshot(GROUP, snapshot.id)).unwrap();
+    until(|| pack_bytes(&cluster, 0) + pack_bytes(&cluster, 1) == 0);
+}
+
 mod slow {
     use super::*;
 
