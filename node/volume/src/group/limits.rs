@@ -88,6 +88,16 @@ impl Running {
         Ok(())
     }
 
+    /// Fast writes can use up the last free space between two ticks, so the history also gives way as it grows.
+    pub(super) fn check_history_growth(&mut self) -> io::Result<()> {
+        let history = &mut self.replica.disk_mut().history;
+        if history.unchecked_bytes < STEP_BYTES {
+            return Ok(());
+        }
+        history.unchecked_bytes = 0;
+        if free_bytes(&self.group.directory)? < HISTORY_FREE_BYTES_MIN { self.tend_history() } else { Ok(()) }
+    }
+
     /// `None` if the history must go at once.
     fn history_bytes_max(&mut self) -> io::Result<Option<u64>> {
         let (control, history, now) = (self.replica.control(), &self.replica.disk().history, boot_time());

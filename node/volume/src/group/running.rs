@@ -153,6 +153,7 @@ impl Running {
         let events = self
             .replica
             .advance(now, &mut |node, envelope| group.links.send(node, group.id, &Packet::Replica(envelope)))?;
+        self.check_history_growth()?;
         self.save_vault();
         self.start_cuts(now);
         let applied = self.replica.control().applied;

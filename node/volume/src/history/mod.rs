@@ -61,6 +61,8 @@ pub(crate) struct Recorder {
     /// The replica's running time, which its owner updates.
     pub uptime_ms: u64,
     retry_ms: u64,
+    /// Appended since its owner last checked the room on the disk.
+    pub unchecked_bytes: u64,
     /// Each reader of a past state holds a clone.
     readers: Arc<()>,
 }
@@ -68,8 +70,16 @@ pub(crate) struct Recorder {
 impl Recorder {
     pub(crate) fn open(generation: &Path, checkpoint: &Control, uptime_ms: u64) -> Self {
         let (directory, scratch) = (generation.join(DIRECTORY), generation.with_file_name("scratch"));
-        let mut recorder =
-            Self { directory, scratch, origin: None, journal: None, uptime_ms, retry_ms: 0, readers: Arc::default() };
+        let mut recorder = Self {
+            directory,
+            scratch,
+            origin: None,
+            journal: None,
+            uptime_ms,
+            retry_ms: 0,
+            unchecked_bytes: 0,
+            readers: Arc::default(),
+        };
         match Journal::open(&recorder.directory, checkpoint) {
             Ok(journal) => {
                 recorder.origin = Origin::open(&recorder.directory.join(ORIGIN), journal.parts.iter()).ok();
@@ -93,6 +103,7 @@ impl Recorder {
 
     pub(crate) fn append(&mut self, record: Option<Record>, control: &Control) {
         let (Some(journal), Some(record)) = (&mut self.journal, record) else { return };
+        self.unchecked_bytes += record.bytes.len() as u64;
         let result = match journal.append(mark(control), &record.bytes, record.weight) {
             Ok(true) => journal.rotate(control, self.uptime_ms),
             result => result.map(drop),
