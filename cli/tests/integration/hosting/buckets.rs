@@ -87,7 +87,13 @@ fn s3_clients_round_trip_and_keys_reach_only_their_buckets() {
     let warned = mesh.sh("bocage bucket keys create photos --allow put --prefix nightly/ -o json 2>&1 >backup.json");
     assert!(warned.contains("can overwrite objects"), "{warned}");
     mesh.python("-m api");
-    mesh.sh(&format!("{CLIENTS}; set -a; eval \"$(bocage bucket create backups)\"; bash $PYTHONPATH/clients.sh"));
+    mesh.sh(&format!(
+        r#"{CLIENTS}; set -a; eval "$(bocage bucket create backups)"; bash $PYTHONPATH/clients.sh
+        aws --endpoint-url "$AWS_ENDPOINT_URL" s3api put-bucket-versioning --bucket backups \
+            --versioning-configuration Status=Enabled"#
+    ));
+    let versioned = mesh.sh("bocage bucket keys create backups --allow put 2>&1");
+    assert!(!versioned.contains("can overwrite objects"), "{versioned}");
     assert_eq!(mesh.listing("reader.json", 3), "200");
     assert_eq!(mesh.listing("tenant.json", 3), "InvalidAccessKeyId", "the key names only the first node");
     assert!(mesh.sh("bocage bucket keys list").contains("put in nightly/"));
