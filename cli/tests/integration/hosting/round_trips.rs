@@ -87,9 +87,26 @@ fn replicas_and_near_instances_avoid_a_cheap_node_that_is_far_away() {
     tenant.sh("bocage deploy db.toml");
     let db = tenant.json("status db");
     assert_eq!(operators(&db["cells"][0]["replicas"]), NAMES[..3]);
+    // The first plan needs only two of the three round trips to `far`. Until it is measured, the third counts as 5 ms.
+    let shares = &tenant.json("mesh status")["operators"]["shares"];
+    let far = &shares.as_array().unwrap().iter().find(|it| it["name"] == "far").unwrap()["id"];
+    tenant.has(
+        "far.toml",
+        format!("app = 'web'\nnear = 'db'\nplace.voters = 1\nrequire.operators = [{far}]\n{container}"),
+    );
+    let measured = |file: &str| {
+        let mut plan = Value::Null;
+        within(PATIENCE, "the round trip to db is measured", || {
+            plan = tenant.json(&format!("plan {file} --no-pull"));
+            plan["near"]["round_trip"]["measured"] == true
+        });
+        plan
+    };
+    let pinned = measured("far.toml");
+    assert!(pinned["near"]["round_trip"]["ms"].as_u64() >= Some(200), "{pinned}");
     // The dominance cap decides whether it shares the database's node.
-    let beside = tenant.json("plan web.toml");
-    assert!(beside["near"]["round_trip"]["measured"] == true && beside["placed"][3]["operator"] != "far", "{beside}");
+    let beside = measured("web.toml");
+    assert_ne!(beside["placed"][3]["operator"], "far", "{beside}");
     tenant.sh("bocage deploy web.toml; bocage scale web --min 2 --max 2");
     within(PATIENCE, "two instances run", || operators(&tenant.json("status web")["instances"]).len() == 2);
     let web = &tenant.json("status web")["instances"];
