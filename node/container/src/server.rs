@@ -137,7 +137,9 @@ async fn run_command(pod: &Pod, exec: Exec, client: &mut UnixStream) -> Result<O
     if reply(client, Ok(())).await.is_err() {
         return Ok(None);
     }
-    Ok(pod.disconnect.run_until_cancelled(session.serve(client)).await.flatten())
+    let status = pod.disconnect.run_until_cancelled(session.serve(client)).await.flatten();
+    // The pod's end kills the command, whose exit may be noticed first. That status is not the command's own.
+    Ok(status.filter(|_| !pod.disconnect.is_cancelled()))
 }
 
 async fn end_session(client: &mut UnixStream, outcome: Result<Option<u8>>) -> io::Result<()> {
