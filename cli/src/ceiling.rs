@@ -3,13 +3,11 @@
 use bocage_node::control::api::Plan;
 use bocage_protocol::{
     cell::{billing::Amount, rollout::Ceiling},
+    internal::CEILING_FACTOR,
     placement::Policy,
 };
 
 use crate::{control::Control, existing::Existing, failure::Failure, say};
-
-/// An instance may cost this many times the quote for the app's replicas and one instance.
-const FACTOR: u64 = 3;
 
 /// `None` if the app has a `max_price`, or the node is too old to quote in a currency. Warns if it prevents a failover.
 pub(crate) async fn quote(control: &Control, policy: &Policy) -> Result<Option<Ceiling>, Failure> {
@@ -29,7 +27,7 @@ pub(crate) async fn quote(control: &Control, policy: &Policy) -> Result<Option<C
     let Some(currency) = plan.currency.and_then(|it| it.parse().ok()) else { return Ok(None) };
     let instances = || plan.instance_prices_micro.iter().copied();
     let replicas = instances().fold(plan.price_per_hour_micro, u64::saturating_sub);
-    let per_hour = replicas.saturating_add(instances().max().unwrap_or(0)).saturating_mul(FACTOR);
+    let per_hour = replicas.saturating_add(instances().max().unwrap_or(0)).saturating_mul(CEILING_FACTOR);
     let two = control.plan(&with_instances(2)).await.map(|it| it.instance_prices_micro).unwrap_or_default();
     if let Some(price) = two.into_iter().find(|price| *price > per_hour) {
         let [price, most] = [price, per_hour].map(|it| Amount::monthly(it, currency));

@@ -175,6 +175,7 @@ impl Watch {
             && self.attempts.len() >= status.instances.len() + REPLACEMENTS_MAX * status.scale_min.max(1) as usize;
         if is_rejected || now > idle_at || keeps_failing {
             let unplaced = "each needs a separate node with free capacity, within max_price or the price ceiling";
+            let unplaced = crate::verb::status::shortage(status).unwrap_or(unplaced);
             return Some(Err(self.last_failure.take().unwrap_or_else(|| unplaced.to_owned())));
         }
         if now > self.last_ready + if status.kind == "container" { CONTAINER_START_MAX } else { START_MAX } {

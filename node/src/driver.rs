@@ -17,6 +17,7 @@ pub(crate) mod scrub;
 use std::{collections::VecDeque, thread, time::Duration};
 
 use bocage_protocol::{
+    cell::data::{DataBug, PlantedDataBug},
     frame::Urgency,
     io::{Input, LinkChange, Output},
     machine::{Deadline, Machine},
@@ -102,9 +103,13 @@ impl Driver {
         let metrics = Metrics::new();
         let counted = metrics.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let thread = thread::Builder::new()
-            .name("bocage-machine".into())
-            .spawn(move || runtime.block_on(stopped.run_until_cancelled(drive(parts, counted))).unwrap_or(Ok(())))?;
+        let thread = thread::Builder::new().name("bocage-machine".into()).spawn(move || {
+            // For the pilot's check of itself. A release build ignores it.
+            let is_planted = cfg!(debug_assertions)
+                && std::env::var_os("BOCAGE_PLANTED").is_some_and(|bug| bug == "missing-reserve");
+            let _planted = PlantedDataBug::new(is_planted.then_some(DataBug::MissingReserve));
+            runtime.block_on(stopped.run_until_cancelled(drive(parts, counted))).unwrap_or(Ok(()))
+        })?;
         Ok(Self { thread, stop, metrics })
     }
 

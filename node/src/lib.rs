@@ -51,3 +51,12 @@ pub mod hoster;
 mod customers;
 pub mod control;
 pub mod daemon;
+
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::{
+        apps::booking::Booking,
+        history::health::room::{Failover, INSTANCE_WAITS},
+    };
+}

@@ -354,6 +354,11 @@ impl Cells {
         &self.linked
     }
 
+    /// Known for nodes in this jurisdiction, and for those that share a cell with this one.
+    pub(crate) fn is_draining(&self, node: NodeId) -> bool {
+        self.draining.contains_key(&node)
+    }
+
     /// The cells with a replica here.
     pub fn ids(&self) -> impl Iterator<Item = CellId> {
         self.open.keys().chain(self.resting.keys()).copied()

@@ -31,6 +31,7 @@ pub mod survey;
 pub mod metering;
 mod balance;
 mod recruit;
+mod reserve;
 pub mod bundle;
 
 pub mod cells;
@@ -42,6 +43,15 @@ pub mod io;
 pub mod config;
 pub mod node;
 pub mod tape;
+
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use bocage_cell::internal::*;
+    pub use bocage_scheduling::internal::*;
+
+    pub use crate::reserve::{FOR_RESERVES, Ledger};
+}
 
 #[cfg(test)]
 mod vectors;

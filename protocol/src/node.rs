@@ -25,6 +25,7 @@ mod measuring;
 mod placing;
 mod properties;
 mod recruiting;
+mod reserving;
 mod roll;
 mod status;
 mod ties;
@@ -70,6 +71,7 @@ use crate::{
     record::{Keyring, Kind, Shared},
     recruit::Recruiter,
     refusal::Refusal,
+    reserve::Reserves,
     route::{self, Router},
     store::{Boot, DiskFault, StoreOp, WriteBatch},
     survey::{self, Surveyor},
@@ -101,9 +103,10 @@ enum Part {
     Metering,
     Balance,
     Recruiter,
+    Reserves,
 }
 
-const PARTS: [Part; 18] = [
+const PARTS: [Part; 19] = [
     Part::Reach,
     Part::Membership,
     Part::Roll,
@@ -122,6 +125,7 @@ const PARTS: [Part; 18] = [
     Part::Metering,
     Part::Balance,
     Part::Recruiter,
+    Part::Reserves,
 ];
 
 /// What one part says to another.
@@ -145,6 +149,7 @@ enum HandOver {
     Metering(billing::Event),
     Balance(balance::Event),
     Recruiter(recruiting::Event),
+    Reserves(reserving::Event),
     /// The copy of a cell here answers, so old at most.
     Look {
         request: RequestId,
@@ -181,6 +186,7 @@ pub struct Node {
     surveyor: Surveyor,
     balance: Balance,
     recruiter: Recruiter,
+    reserves: Reserves,
     ties: Ties,
     /// Whose presences the cells here listen to: their members and hosts.
     watched: Ties,
@@ -245,6 +251,7 @@ impl Node {
             surveyor: Surveyor::new(me, mesh, identity.certificate().jurisdiction),
             balance: Balance::new(seed.split("balance"), now),
             recruiter: Recruiter::default(),
+            reserves: Reserves::new(me),
             ties: Ties::default(),
             watched: Ties::default(),
             handed_over: Ties::default(),
@@ -592,6 +599,7 @@ impl Node {
                 self.tell_stores(&description);
                 self.hand(HandOver::Router(route::Input::Described(description.clone())));
                 self.hand(HandOver::Leases(lease::Input::Described { description, local: true }));
+                self.hand(HandOver::Reserves(reserving::Event::Changed(cell)));
             }
             cell::Output::Seek(need, brief) => {
                 let Some(description) = self.cells.description(cell) else { return };
@@ -613,12 +621,7 @@ impl Node {
 
     fn on_leases(&mut self, output: lease::Output) {
         match output {
-            lease::Output::Run(order) => {
-                if let crate::io::Order::Park { instance, .. } = &order {
-                    self.hand(HandOver::Host(HostInput::Parked(instance.cell)));
-                }
-                self.outbox.push(Output::Run(order));
-            }
+            lease::Output::Run(order) => self.outbox.push(Output::Run(order)),
             lease::Output::Call { call, context, cell, what } => self.call(Owner::Leases(call), context, cell, what),
             lease::Output::Submit { context, cell, command } => {
                 self.call(Owner::Person(context.request), context, cell, What::Submit(command));
@@ -636,6 +639,7 @@ impl Node {
             }
             lease::Output::Over(description) => {
                 self.app_changed(description.cell);
+                self.hand(HandOver::Reserves(reserving::Event::Changed(description.cell)));
                 self.need_nobody(description.cell);
                 self.hand(HandOver::Converge(converge::Input::Over(description)));
             }
@@ -644,6 +648,7 @@ impl Node {
             }
             lease::Output::Distant(description) => {
                 self.app_changed(description.cell);
+                self.hand(HandOver::Reserves(reserving::Event::Changed(description.cell)));
                 self.want_members(&description);
                 self.tell_stores(&description);
                 let (cell, leader) = (description.cell, description.leader);

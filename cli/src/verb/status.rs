@@ -3,12 +3,15 @@ pub(crate) mod services;
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
-use bocage_node::control::{
-    api::{AppStatus, Cell},
-    domains::{Domain, Domains},
-    rollout::{FullStatus, Rollout},
+use bocage_node::{
+    control::{
+        api::{AppStatus, Cell, grade},
+        domains::{Domain, Domains},
+        rollout::{FullStatus, Rollout},
+    },
+    internal::{Failover, INSTANCE_WAITS},
 };
-use bocage_protocol::id::CellId;
+use bocage_protocol::{id::CellId, placement::Grade};
 use clap::Args;
 
 use super::domains::report;
@@ -164,6 +167,9 @@ fn details(Report { full, services, addresses, domains, warnings, .. }: &Report)
         });
         let _ = write!(text, "\n{}", say::table(["COPY", "OPERATOR", "NODE", "STATE"], rows));
     }
+    if let Some(failover) = &full.failover {
+        let _ = writeln!(text, "\n{}", failover_line(failover));
+    }
     if let Some(backups) = &full.backups {
         let _ = writeln!(text, "\nbackups: {}", super::backups::describe(backups));
     }
@@ -300,6 +306,7 @@ pub(super) fn why_too_few(status: &AppStatus) -> &str {
     let lost = at_home("unreachable").map(|_| "a node is not responding");
     failed
         .or(starts)
+        .or_else(|| shortage(status))
         .or(lost)
         .unwrap_or("each needs a separate node with free capacity, within max_price or the price ceiling")
 }
@@ -354,6 +361,27 @@ fn of_cell(cell: &Cell) -> String {
         }),
     ));
     text
+}
+
+/// Where room for a failover is reserved, or why none is.
+pub(crate) fn failover_line(failover: &Failover) -> String {
+    let (place, reason) = (failover.place.as_deref().unwrap_or_default(), failover.reason.as_deref());
+    match reason.map(say::printable) {
+        None => format!("failover: room is reserved at {}", say::printable(place)),
+        Some(reason) if failover.data_grade == Grade::Nothing => {
+            format!("failover: {}: {reason}", say::red("not promised"))
+        }
+        Some(reason) => {
+            let data = survives(&grade(failover.data_grade));
+            format!("failover: {}: {reason}. The data survives {data}", say::red("not promised"))
+        }
+    }
+}
+
+/// Which resource an instance is waiting for, and where, if the cell has recorded that.
+pub(crate) fn shortage(status: &AppStatus) -> Option<&str> {
+    let (_, rest) = status.health.summary.split_once(INSTANCE_WAITS)?;
+    Some(rest.split_once(". ").map_or(rest, |(sentence, _)| sentence).trim_end_matches('.'))
 }
 
 /// What a grade promises, in a sentence's end.

@@ -62,6 +62,10 @@ impl Host {
         });
     }
 
+    pub(crate) async fn booking(&self) -> super::booking::Booking {
+        super::booking::Booking::of(self.apps.me, &self.apps.all().await)
+    }
+
     /// The total and the used part.
     pub(crate) async fn offer(&self) -> Option<(Resources, Resources)> {
         let Ok(Reply::Status(status)) = self.apps.ask(Command::Status).await else { return None };

@@ -5,6 +5,7 @@
 mod control;
 pub(crate) mod cron;
 mod host;
+pub(crate) mod booking;
 mod links;
 pub(crate) mod possession;
 mod takedowns;

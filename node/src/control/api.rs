@@ -536,7 +536,7 @@ impl AppStatus {
             line: description.line,
             rules: description.rules,
             writer: description.writer,
-            grade: grade(view.grade()),
+            grade: grade(view.promised_grade()),
             leader: description.leader.map(|leader| leader.to_string()),
             replicas: description
                 .members

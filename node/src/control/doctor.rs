@@ -137,6 +137,8 @@ pub(super) struct Checkup {
     pub(super) customers: Vec<(String, &'static str)>,
     /// The same for public TCP.
     pub(super) tcp: Vec<(String, &'static str)>,
+    /// The same for the room to fail over.
+    pub(super) reserves: Vec<(String, &'static str)>,
 }
 
 impl Checkup {
@@ -150,7 +152,7 @@ impl Checkup {
             let what = "there is no default quota, so one tenant can reserve the whole offer";
             find(false, what.into(), "set one: bocage tenant quota --default --share 60%");
         }
-        for (what, advice) in self.customers.iter().chain(&self.tcp) {
+        for (what, advice) in self.customers.iter().chain(&self.tcp).chain(&self.reserves) {
             find(false, what.clone(), advice);
         }
         for &(what, advice) in &self.warnings {

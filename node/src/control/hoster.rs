@@ -19,6 +19,7 @@ use super::{
     doctor::Checkup,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, no},
 };
+use crate::apps::booking::Booking;
 use crate::history::evidence::fault_clause;
 use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota, Refused};
 
@@ -97,7 +98,8 @@ pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
     let Some(hoster) = hoster else { return Checkup::default() };
     let (runner, lacks_service) = tokio::join!(hoster.runner(), hoster.lacks_volume_service());
     let mut faults = Vec::new();
-    for app in hoster.host.apps.all().await {
+    let apps = hoster.host.apps.all().await;
+    for app in &apps {
         let own = app.integrity().named.into_iter().filter(|it| it.at.node == hoster.host.apps.me);
         faults.extend(
             own.map(|it| format!("the app {} has proof that this node {}", app.app, fault_clause(it.log, it.fault))),
@@ -105,6 +107,7 @@ pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
     }
     Checkup {
         faults,
+        reserves: Booking::of(hoster.host.apps.me, &apps).warnings(),
         is_alone: matches!(hoster.expects_peers().await, Ok(false)),
         is_outsider: matches!(hoster.is_member().await, Ok(false)),
         lacks_quota: hoster.conditions().await.default_quota == Some(Quota::UNLIMITED),

@@ -8,9 +8,10 @@ use axum::{
 use bocage_protocol::{
     birth::Distances,
     cell,
-    command::{Command, Reply},
-    id::TenantId,
-    placement::{self, Policy},
+    command::{Command, PlanShown, Reply},
+    id::{NodeId, TenantId},
+    internal::needs_successor,
+    placement::{self, Grade, Policy},
     refusal::Code,
 };
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,7 @@ use super::{
     api,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, decode, must_be_tenant, no, unexpected},
 };
+use crate::history::health::room::Failover;
 
 /// A plan and its round trips.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -31,6 +33,10 @@ pub struct FullPlan {
     pub fsync: Option<RoundTrip>,
     /// Null unless the request named an app.
     pub near: Option<Near>,
+    /// Null unless the app runs containers in one instance.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub failover: Option<Failover>,
 }
 
 /// The time for a message between two nodes and its answer.
@@ -80,11 +86,29 @@ pub(super) async fn plan(
     }
     // An existing app may be above the limit, so that only explains a failure.
     let oversize = cell::data::check_volume_size(&policy, None).err();
+    let needs_successor = needs_successor(&policy);
     let command = Distances::ask(policy, wanted.tenant.zip(wanted.near.as_deref()));
     let planned = ask(&control, COMMAND_MAX, command).await.map_err(|refused| oversize.map_or(refused, No));
     let Reply::Planned(mut plan) = planned? else { return Err(unexpected()) };
     let distances = Distances::take(&mut plan);
     let shown = |it: placement::RoundTrip| RoundTrip { ms: it.ms, measured: it.is_measured };
     let near = wanted.near.map(|app| Near { app, exists, round_trip: distances.near.map(shown) });
-    Ok(Json(FullPlan { plan: (*plan).into(), fsync: distances.fsync.map(shown), near }))
+    let failover = needs_successor.then(|| failover(&plan, distances.successor));
+    if needs_successor {
+        // Reserves cover one operator or site.
+        plan.grade = plan.grade.min(if distances.successor.is_some() { Grade::Site } else { Grade::Nothing });
+    }
+    Ok(Json(FullPlan { plan: (*plan).into(), fsync: distances.fsync.map(shown), near, failover }))
+}
+
+fn failover(plan: &PlanShown, successor: Option<NodeId>) -> Failover {
+    let row = plan.placed.iter().find(|row| Some(row.node) == successor);
+    let none = "no other node has room for it within the app's price limit, runs containers and is newer than 0.3.0";
+    Failover {
+        reserved: row.is_some(),
+        successor: row.map(|row| row.node.to_string()),
+        place: row.map(|row| format!("{} in {} ({})", row.operator_name, row.site, row.jurisdiction)),
+        reason: row.is_none().then(|| none.to_owned()),
+        data_grade: plan.grade,
+    }
 }

@@ -27,7 +27,7 @@ use super::{
     trees::Hosted,
 };
 use crate::{
-    history::health::{self, View},
+    history::health::{self, View, room::Failover},
     workloads::container::images,
 };
 
@@ -56,6 +56,10 @@ pub struct FullStatus {
     pub restoring: Option<String>,
     #[serde(default)]
     pub contract: crate::contracts::AppContract,
+    /// Null unless the app runs containers in one instance.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub failover: Option<Failover>,
 }
 
 /// How far the current release and secrets have come.
@@ -167,6 +171,7 @@ impl FullStatus {
             price_ceiling_per_hour_micro,
             copies: DataCopy::reported(view),
             contract: crate::contracts::AppContract::of(view.app),
+            failover: view.failover(),
             backups: BackupStatus::of(view.app),
             restoring: Restoring::source_of(view.app).map(|it| it.to_string()),
         }

@@ -14,13 +14,14 @@ use super::{
     tunnel::App,
 };
 use crate::{
+    apps::booking::Booking,
     history::visits,
     settings::{Bandwidth, wall},
     traffic::{TrafficSample, TransferHistory, Visit},
 };
 
 #[derive(OpenApi)]
-#[openapi(paths(traffic, transfer, access_log, bandwidth, set_bandwidth))]
+#[openapi(paths(traffic, transfer, access_log, bandwidth, set_bandwidth, reserve))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -31,7 +32,9 @@ pub(super) fn routes() -> Router<Shared> {
 }
 
 pub(super) fn offer_routes() -> Router<Shared> {
-    Router::new().route("/v1/offer/bandwidth", get(bandwidth).put(set_bandwidth))
+    Router::new()
+        .route("/v1/offer/bandwidth", get(bandwidth).put(set_bandwidth))
+        .route("/v1/offer/reserve", get(reserve))
 }
 
 #[derive(Deserialize)]
@@ -72,6 +75,12 @@ async fn access_log(local: Local, app: App, Query(Cursor { after }): Query<Curso
 #[utoipa::path(get, path = "/v1/offer/bandwidth", responses((status = 200, body = Option<u64>)))]
 async fn bandwidth(local: Local) -> Json<Option<u64>> {
     Json(local.host.meters.bandwidth())
+}
+
+/// Get the room that this node keeps free for failovers.
+#[utoipa::path(get, path = "/v1/offer/reserve", responses((status = 200, body = Booking)))]
+async fn reserve(local: Local) -> Json<Booking> {
+    Json(local.host.booking().await)
 }
 
 /// Set the bandwidth in this node's offer until it restarts. For the node's operator.

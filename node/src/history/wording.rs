@@ -172,7 +172,7 @@ fn limit_name(limit: GrowthLimit) -> &'static str {
 }
 
 pub(super) fn place(at: &Location) -> String {
-    format!("{} in {} ({})", at.operator, at.site, at.jurisdiction)
+    at.named()
 }
 
 pub(super) fn copies(count: u64) -> String {

@@ -2,12 +2,13 @@
 //!
 //! `orders` takes the machine's orders, and a `supervisor` per instance rolls it from release to release through its
 //! kind's [`Driver`]. [`Instances`] hands each request to what serves, past the `activator` that meters and wakes it.
-//! `observer` reports each instance's `vitals` to its cell.
+//! Containers take turns in `starts`. `observer` reports each instance's `vitals` to its cell.
 //! `jobs` runs cron ticks, and `upkeep` keeps the node's offer and replicas in line with the drivers.
 
 pub(crate) mod driver;
 mod orders;
 mod supervisor;
+mod starts;
 mod allowance;
 mod activator;
 mod vitals;
@@ -36,6 +37,7 @@ use tokio::{sync::watch, time::timeout_at};
 use self::{
     activator::Activator,
     driver::{Driver, Drivers, Running, Served},
+    starts::Starts,
     supervisor::Supervisor,
 };
 use crate::{
@@ -53,6 +55,7 @@ pub(crate) struct Instances {
     activators: Mutex<BTreeMap<InstanceId, Arc<Activator>>>,
     /// One for each instance that this daemon was ordered to start. Removing a slot stops it.
     slots: Mutex<BTreeMap<InstanceId, Slot>>,
+    starts: Arc<Starts>,
 }
 
 struct Slot {
@@ -81,7 +84,13 @@ impl Serving {
 
 impl Instances {
     pub(crate) fn new(host: Arc<Host>) -> Self {
-        Self { host, traffic: Traffic::default(), activators: Mutex::default(), slots: Mutex::default() }
+        Self {
+            host,
+            traffic: Traffic::default(),
+            activators: Mutex::default(),
+            slots: Mutex::default(),
+            starts: Arc::new(Starts::new()),
+        }
     }
 
     /// The background work, with that of the drivers. It never ends.
@@ -142,7 +151,10 @@ impl Instances {
         let (wanted, orders) = watch::channel(order);
         let (serves, serving) = watch::channel(Serving::Nothing);
         slots.insert(start.instance, Slot { wanted, serving });
-        tokio::spawn(Supervisor::new(self.host.clone(), drivers.clone(), &start, activator, serves).run(orders));
+        tokio::spawn(
+            Supervisor::new(self.host.clone(), drivers.clone(), self.starts.clone(), &start, activator, serves)
+                .run(orders),
+        );
     }
 
     fn park(&self, instance: InstanceId, generation: u64) {

@@ -19,6 +19,7 @@ use super::{
     activator::Activator,
     allowance::Allowance,
     driver::{Driver, Drivers, Failed, Prepared, Running},
+    starts::{Starts, Urgency},
 };
 use crate::apps::Host;
 
@@ -36,6 +37,7 @@ const OUTDATED_POLL: Duration = Duration::from_secs(3);
 pub(super) struct Supervisor {
     host: Arc<Host>,
     drivers: Arc<Drivers>,
+    starts: Arc<Starts>,
     instance: InstanceId,
     activator: Arc<Activator>,
     allowance: Allowance,
@@ -50,6 +52,7 @@ impl Supervisor {
     pub(super) fn new(
         host: Arc<Host>,
         drivers: Arc<Drivers>,
+        starts: Arc<Starts>,
         first: &Start,
         activator: Arc<Activator>,
         serving: watch::Sender<Serving>,
@@ -57,6 +60,7 @@ impl Supervisor {
         Self {
             host,
             drivers,
+            starts,
             instance: first.instance,
             activator,
             allowance: Allowance(first.resources),
@@ -229,7 +233,11 @@ impl Supervisor {
             if self.has_volumes {
                 self.switch(Serving::Held);
             }
-            self.switch(Serving::Running(prepared.start().await?));
+            let running = match kind {
+                Kind::Container => self.starts.run(Urgency::of(&app, self.running().is_some()), prepared.start()).await,
+                _ => prepared.start().await,
+            };
+            self.switch(Serving::Running(running?));
         } else if let Some(running) = self.running() {
             running.update(start).await;
         }

@@ -51,7 +51,7 @@ impl Workloads {
         contents: Arc<Contents>,
         inlet: Inlet,
     ) -> Self {
-        host.provide(Capabilities::WASI_0_3.when(settings.wasm.wasi_0_3));
+        host.provide(Capabilities::RESERVES | Capabilities::WASI_0_3.when(settings.wasm.wasi_0_3));
         let instances = Arc::new(Instances::new(host.clone()));
         let buckets = Arc::new(Buckets::new(host.clone(), instances.clone()));
         let connections = Arc::new(Connections::new(host.clone(), instances.clone(), origins.zone.clone()));

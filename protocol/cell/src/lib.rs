@@ -7,3 +7,12 @@ pub mod text;
 pub mod quantity;
 pub mod network;
 pub mod manifest;
+
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::cell::{
+        successor::{InstanceBudget, Promise, Successor},
+        waits::{Wait, Waits, Wanted},
+    };
+}

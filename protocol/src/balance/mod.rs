@@ -14,7 +14,7 @@ use std::{
 use self::{pings::Pings, review::Review};
 use crate::{
     capacity::{Capabilities, Capacity, Health, Market, Offer},
-    cell::{Description, Objections},
+    cell::{Description, Objection, Objections},
     cells::Cells,
     claims::Claims,
     codec::Blob,
@@ -58,6 +58,8 @@ pub(crate) enum Event {
     Republish,
     Pinged(NodeId, Duration),
     Unlinked(NodeId),
+    /// Raise this objection to one of this node's own placements, if its app is settled.
+    GiveUp(CellId, Objection),
 }
 
 #[derive(Debug)]
@@ -121,6 +123,8 @@ pub(crate) struct Balance {
     round_due: Option<(Instant, u64)>,
     recheck: BTreeSet<CellId>,
     recheck_due: Option<Instant>,
+    /// Until the next review.
+    gives_up: Option<(CellId, Objection)>,
 }
 
 impl Balance {
@@ -139,6 +143,7 @@ impl Balance {
             round_due: None,
             recheck: BTreeSet::new(),
             recheck_due: None,
+            gives_up: None,
         }
     }
 
@@ -159,6 +164,12 @@ impl Balance {
             rows: tally(live.map(|(by, holdings)| (by.operator, holdings))),
             claims: self.claims.clone(),
         }
+    }
+
+    /// Whether a node has a current report, and is not known to be down. Every node that hosts anything reports.
+    pub(crate) fn is_alive(&self, node: NodeId, parts: Parts<'_>) -> bool {
+        let by = self.reports.get(&node).and_then(|record| record.certificate().ok()?);
+        by.is_some_and(|by| !parts.is_down(by))
     }
 
     pub(crate) fn shares(&mut self, parts: Parts<'_>) -> Arc<Shares> {
@@ -234,6 +245,10 @@ impl Balance {
             Event::Republish => self.published = None,
             Event::Pinged(peer, round_trip) => return self.pinged(now, (peer, round_trip), parts),
             Event::Unlinked(peer) => return self.pings.unlinked(peer),
+            Event::GiveUp(cell, objection) => {
+                self.gives_up = Some((cell, objection));
+                return self.recheck(now, cell);
+            }
         }
         (self.shares, self.round_trips) = (None, None);
         self.await_round(now, parts);
@@ -295,7 +310,7 @@ impl Balance {
         }
         let local = if is_idle { Vec::new() } else { parts.market.inventory().candidates() };
         let rows = census::rows(parts.identity.certified(), apps, &self.providers(parts, &local));
-        let content = self.pings.measurements().beside(Holdings { rows, offer: parts.market.published().cloned() });
+        let content = self.pings.measurements().beside(Holdings { rows, offer: parts.market.bookable() });
         if self.published.as_ref().is_some_and(|(before, _)| *before == content) {
             return None;
         }
@@ -325,7 +340,16 @@ impl Balance {
         let local = if round.is_some() { parts.market.inventory().candidates() } else { Vec::new() };
         let providers = self.providers(parts, &local);
         let (me, linked) = (parts.identity.node(), parts.cells.linked());
-        let review = Review { me, linked, shares: &shares, providers: &providers, round, now: now.wall };
+        let gives_up = self.gives_up.clone().filter(|(cell, _)| cells.contains(cell));
+        let review = Review {
+            me,
+            linked,
+            gives_up: gives_up.as_ref(),
+            shares: &shares,
+            providers: &providers,
+            round,
+            now: now.wall,
+        };
         let (mut actions, mut open) = (Vec::new(), Vec::new());
         for app in cells.into_iter().filter_map(|cell| parts.cells.description(cell)) {
             let action = review.action(&app);
@@ -334,6 +358,7 @@ impl Balance {
             }
             actions.extend(action);
         }
+        self.gives_up.take_if(|_| gives_up.is_some());
         for cell in open {
             self.recheck(now, cell);
         }

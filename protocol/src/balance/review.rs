@@ -14,7 +14,7 @@ use crate::{
     },
     claims::Claims,
     codec,
-    id::NodeId,
+    id::{CellId, NodeId},
     random::Seed,
     shares::{Measure, Providers, Shares},
     time::Timestamp,
@@ -30,6 +30,8 @@ const MOVED_BYTES_MAX: u64 = 1 << 30;
 pub(super) struct Review<'a> {
     pub(super) me: NodeId,
     pub(super) linked: &'a BTreeSet<NodeId>,
+    /// A placement of this node that the reserves want moved.
+    pub(super) gives_up: Option<&'a (CellId, Objection)>,
     pub(super) shares: &'a Shares,
     pub(super) providers: &'a Providers<'a>,
     /// The round that begins now, if one does.
@@ -52,7 +54,8 @@ impl Review<'_> {
         let mut against: Vec<_> =
             holdings(app).filter_map(|it| self.for_claims(app, &it)).take(OBJECTIONS_MAX).collect();
         if against.is_empty() {
-            against.extend(self.unfinished(app).cloned().or_else(|| self.for_cap(app)));
+            against
+                .extend(self.unfinished(app).or_else(|| self.for_reserves(app)).cloned().or_else(|| self.for_cap(app)));
         }
         let essence = |it: &Objection| (it.placement, it.cause);
         if against.iter().map(essence).eq(self.standing(app).map(essence)) {
@@ -99,6 +102,10 @@ impl Review<'_> {
         let objection = self.standing(app).find(|it| it.cause == Cause::Cap)?;
         let made = self.own(app)?.made;
         (has_newcomer(app) || self.now.since(made).max(made.since(self.now)) < SEARCH_MAX).then_some(objection)
+    }
+
+    fn for_reserves(&self, app: &Description) -> Option<&Objection> {
+        self.gives_up.filter(|(cell, _)| *cell == app.cell && self.is_settled(app)).map(|(_, objection)| objection)
     }
 
     fn for_cap(&self, app: &Description) -> Option<Objection> {

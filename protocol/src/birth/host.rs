@@ -1,11 +1,15 @@
 //! The candidate's side of placing: grant or refuse, store and say so, start what was founded.
+mod grants;
+
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
 
-use super::wire::Message;
+pub(crate) use self::grants::Room;
+use self::grants::{GRANT_LIFETIME, Granted, Grants, held_by};
+use super::wire::{Creation, Message};
 use crate::{
     agenda::Agenda,
     capacity::accept,
@@ -16,6 +20,7 @@ use crate::{
     command::Terms,
     id::{CellId, ContentHash, MeshId, NodeId, RequestId, TenantId},
     identity::{Admitted, NodeIdentity},
+    internal::{Reserve, without_cpu},
     machine::{Deadline, Machine, Outbox},
     planted::{self, Planted},
     property::{Properties, Witness},
@@ -23,11 +28,9 @@ use crate::{
     record::Keyring,
     refusal::{Code, Refusal},
     resources::Resources,
-    time::{Instant, Now, Timestamp},
+    time::{Instant, Now},
 };
 
-/// A grant that was not used by then is void: long enough for bytes to be placed on a slow line.
-const GRANT_LIFETIME: Duration = Duration::from_mins(2);
 /// A host looks so long after it granted a lease whether a cell gave it, and then after twice as long each time, while a lease lasts that
 /// nobody renews: who has no replica of a cell is told by nobody. One that is founded is told before.
 const LOOK_AFTER: Duration = Duration::from_millis(500);
@@ -126,19 +129,6 @@ pub enum Output {
 }
 
 #[derive(Debug)]
-struct Granted {
-    at: Instant,
-    /// As the grants say: what tells them from others of the same purpose.
-    expires: Timestamp,
-    purpose: ContentHash,
-    /// Who asked, and for what. Nothing is held for it any more once he has asked for the same again.
-    by: NodeId,
-    roles: Vec<(Role, Resources)>,
-    /// Of a founding: whose app, by its name.
-    founds: Option<(TenantId, String)>,
-}
-
-#[derive(Debug)]
 struct Storing {
     /// The holder was asked; else only this node's own store was.
     asked_holder: bool,
@@ -153,8 +143,9 @@ pub struct Host {
     mesh: MeshId,
     terms: Option<Terms>,
     used: Resources,
-    /// Oldest first, so that they expire in order.
-    granted: VecDeque<Granted>,
+    /// For the request at hand.
+    room: Room,
+    grants: Grants,
     storing: BTreeMap<Consignment, Storing>,
     /// Foundings that wait for their replica to be durable.
     opening: BTreeMap<CellId, Vec<(NodeId, RequestId)>>,
@@ -176,7 +167,8 @@ impl Host {
             mesh,
             terms,
             used: Resources::default(),
-            granted: VecDeque::new(),
+            room: Room::Outside(Reserve::default()),
+            grants: Grants::default(),
             storing: BTreeMap::new(),
             opening: BTreeMap::new(),
             keyring: Arc::default(),
@@ -195,12 +187,54 @@ impl Host {
 
     /// What is held for each of a tenant's other apps that are still being created.
     pub(crate) fn promised(&self, now: Instant, tenant: TenantId, except: Option<&str>) -> BTreeMap<&str, Resources> {
-        let open = self.granted.iter().filter(|granted| now < granted.at + GRANT_LIFETIME);
+        let open = self.grants.open(now).filter(|granted| !granted.roles.is_empty());
         open.filter_map(|granted| {
             let (_, app) = granted.founds.as_ref().filter(|(of, app)| *of == tenant && Some(app.as_str()) != except)?;
-            Some((app.as_str(), granted.roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need))))
+            Some((app.as_str(), granted.size()))
         })
         .collect()
+    }
+
+    /// Sets the room that the next request may use.
+    pub(crate) fn allow(&mut self, room: Room) {
+        self.room = room;
+    }
+
+    /// Releases the grants that `app` has used. Returns whether this node agreed to be its successor.
+    pub(crate) fn settle(&mut self, app: &Description) -> bool {
+        self.grants.settle(self.identity.node(), app)
+    }
+
+    /// What the unused grants hold, and the promises to apps that are being created.
+    pub(crate) fn held(&self, now: Instant) -> (Resources, Reserve) {
+        held_by(self.grants.open(now))
+    }
+
+    /// Whether an unused grant holds room for an instance of this cell.
+    pub(crate) fn has_granted(&self, now: Instant, cell: CellId) -> bool {
+        let of_cell = self.grants.open(now).filter(|granted| granted.purpose == ContentHash(cell.0));
+        of_cell.flat_map(|granted| &granted.roles).any(|(role, _)| *role == Role::Instance)
+    }
+
+    /// The prices of a grant's roles, if they fit.
+    fn accept(&self, new: &Granted, tenant: TenantId) -> Result<Vec<u64>, Refusal> {
+        let (granted, successions) = held_by(self.grants.0.iter().filter(|granted| !granted.is_replaced_by(new)));
+        let used = self.used.plus(&granted);
+        let reserve = match &self.room {
+            Room::Outside(reserve) => reserve.merged(&successions),
+            Room::Reserved { owed } => {
+                let unlimited =
+                    |terms: Terms| Terms { total: Resources { cpu_millis: u64::MAX, ..terms.total }, ..terms };
+                return accept(self.terms.map(unlimited).as_ref(), &without_cpu(&used.plus(owed)), &new.roles, tenant);
+            }
+        };
+        let used = used.plus(&reserve.total());
+        let prices = accept(self.terms.as_ref(), &used, &new.roles, tenant)?;
+        if let Some(succession) = &new.succession {
+            let growth = reserve.growth(succession.domains, &succession.size);
+            accept(self.terms.as_ref(), &used, &[(Role::Instance, new.size().plus(&growth))], tenant)?;
+        }
+        Ok(prices)
     }
 
     fn answer(&mut self, to: NodeId, message: Message) {
@@ -214,17 +248,16 @@ impl Host {
         purpose: ContentHash,
         tenant: TenantId,
         roles: &[(Role, Resources)],
-        app: Option<String>,
+        app: Option<&str>,
     ) -> Result<Vec<crate::identity::Signed<Grant>>, Refusal> {
-        while self.granted.front().is_some_and(|granted| granted.at + GRANT_LIFETIME <= now.instant) {
-            self.granted.pop_front();
-        }
+        self.grants.expire(now.instant);
         // Each try of a deploy has another purpose: scripts that try again would keep a host full with what they gave up.
-        let founds = app.map(|app| (tenant, app));
+        let creation = app.map(Creation::read);
+        let founds = creation.as_ref().map(|creation| (tenant, creation.app.to_owned()));
         if founds.is_some() {
-            self.granted.retain(|granted| granted.by != by || granted.founds != founds || granted.purpose == purpose);
+            self.grants.0.retain(|granted| granted.by != by || granted.founds != founds || granted.purpose == purpose);
         }
-        if self.granted.len() >= GRANTS_MAX {
+        if self.grants.0.len() >= GRANTS_MAX {
             let detail = format!("this node has {GRANTS_MAX} outstanding grants; use another node");
             return Err(Refusal::definite(Code::Full, detail));
         }
@@ -232,13 +265,11 @@ impl Host {
             let detail = "this node still has an old replica of the cell; use another node";
             return Err(Refusal::definite(Code::Conflict, detail));
         }
-        let is_same = |granted: &Granted| (granted.by, granted.purpose, &granted.roles[..]) == (by, purpose, roles);
-        let others = self.granted.iter().filter(|granted| !is_same(granted)).flat_map(|granted| &granted.roles);
-        let held = others.fold(self.used, |sum, (_, need)| sum.plus(need));
-        let prices = accept(self.terms.as_ref(), &held, roles, tenant)?;
-        self.granted.iter_mut().filter(|granted| is_same(granted)).for_each(|granted| granted.roles.clear());
-        let expires = now.wall + GRANT_LIFETIME;
-        self.granted.push_back(Granted { at: now.instant, expires, purpose, by, roles: roles.to_vec(), founds });
+        let (expires, succession) = (now.wall + GRANT_LIFETIME, creation.and_then(|creation| creation.succession));
+        let granted = Granted { at: now.instant, expires, purpose, by, roles: roles.to_vec(), founds, succession };
+        let prices = self.accept(&granted, tenant)?;
+        self.grants.0.iter_mut().filter(|earlier| earlier.is_replaced_by(&granted)).for_each(Granted::release);
+        self.grants.0.push_back(granted);
         if roles.iter().any(|(role, _)| *role == Role::Learn) {
             self.outbox.push(Output::Expect(CellId(purpose.0)));
         }
@@ -259,7 +290,7 @@ impl Host {
     }
 
     fn look(&mut self, now: Now, purpose: ContentHash) {
-        let Some(granted) = self.granted.iter().rev().find(|granted| granted.purpose == purpose) else { return };
+        let Some(granted) = self.grants.0.iter().rev().find(|granted| granted.purpose == purpose) else { return };
         let since = now.instant.since(granted.at);
         self.outbox.push(Output::Look(CellId(purpose.0)));
         if since < LEASE {
@@ -362,8 +393,9 @@ impl Host {
     fn is_granted(&self, now: Now, genesis: &CellGenesis) -> bool {
         let grants = genesis.voters.iter().chain(&genesis.instances).filter_map(|founder| founder.grant.open().ok());
         let is_out = |grant: Grant| {
-            let mut out = self.granted.iter().filter(|granted| now.instant < granted.at + GRANT_LIFETIME);
-            out.any(|granted| (granted.purpose, granted.expires) == (grant.purpose, grant.expires))
+            self.grants
+                .open(now.instant)
+                .any(|granted| (granted.purpose, granted.expires) == (grant.purpose, grant.expires))
         };
         grants.filter(|grant| grant.node == self.identity.node()).any(is_out)
     }
@@ -399,7 +431,7 @@ impl Host {
             return;
         }
         let purpose = ContentHash(genesis.release.hash());
-        self.granted.retain(|granted| granted.purpose != purpose);
+        self.grants.found(now.instant, purpose, cell);
         self.agenda.set(purpose, None);
         let members = description.members.iter().map(|member| member.node);
         let founders: BTreeSet<NodeId> = members.chain(description.leases.iter().map(|lease| lease.node)).collect();
@@ -429,8 +461,9 @@ impl Machine for Host {
         self.outbox.begin_step();
         match input {
             Input::Received { from, message } => match message {
+                Message::Grant { purpose, roles, .. } if roles.is_empty() => self.grants.take_back(from, purpose),
                 Message::Grant { context, purpose, tenant, roles, app } => {
-                    let result = self.grant(now, from, purpose, tenant, &roles, app);
+                    let result = self.grant(now, from, purpose, tenant, &roles, app.as_deref());
                     self.answer(from, Message::Granted { request: context.request, result });
                 }
                 Message::Store { context, content, size_bytes, holder, demand } => {
@@ -453,7 +486,7 @@ impl Machine for Host {
             Input::Behind { cell, is_behind: false } => drop(self.behind.remove(&cell)),
             Input::Used(used) => self.used = used,
             Input::Parked(cell) => {
-                for granted in self.granted.iter_mut().filter(|granted| granted.purpose == ContentHash(cell.0)) {
+                for granted in self.grants.0.iter_mut().filter(|granted| granted.purpose == ContentHash(cell.0)) {
                     granted.roles.retain(|(role, _)| *role != Role::Instance);
                 }
             }

@@ -5,6 +5,9 @@ mod host;
 mod sponsor;
 mod preview;
 
+pub(crate) use host::Room;
+pub(crate) use wire::Creation;
+
 pub use host::{Consignment, Host, Input as HostInput, Output as HostOutput};
 pub use preview::Distances;
 pub use sponsor::{Goal, Input as SponsorInput, Output as SponsorOutput, Sponsor, host_of};

@@ -9,8 +9,10 @@
 //!
 //! A sponsor can delay, but not forge: each step is signed by whom it concerns and checked again by every member.
 mod declines;
+mod granting;
 mod near;
 mod project;
+mod room;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,6 +38,7 @@ use crate::{
     context::Context,
     id::{CellId, ContentHash, MeshId, NodeId, OperatorId, RequestId},
     identity::{Admitted, NodeIdentity, Signed},
+    internal::Wait,
     machine::{Deadline, Machine, Outbox},
     membership::{Address, GatesOf},
     placement::{self, Placing, Plan, Policy, Want},
@@ -200,6 +203,8 @@ pub struct Sponsor {
     /// The cell that the next goal should be near.
     near: Option<CellId>,
     declines: Declines,
+    /// Why the searches that ended in this step found nobody.
+    waits: BTreeMap<(CellId, Need), Vec<Wait>>,
     outbox: Outbox<Output>,
 }
 
@@ -222,6 +227,7 @@ impl Sponsor {
             round_trips: Arc::default(),
             near: None,
             declines: Declines::default(),
+            waits: BTreeMap::new(),
             outbox: Outbox::default(),
         }
     }
@@ -229,6 +235,11 @@ impl Sponsor {
     /// Sets the shares and claims by which plans are made.
     pub(crate) fn steer_by(&mut self, shares: Arc<Shares>) {
         self.shares = shares;
+    }
+
+    /// What was short in the search that an [`Output::Found`] of this step answers.
+    pub(crate) fn take_waits(&mut self, cell: CellId, need: &Need) -> Vec<Wait> {
+        self.waits.remove(&(cell, need.clone())).unwrap_or_default()
     }
 
     fn start(&mut self, now: Now, context: Context, goal: Goal) {
@@ -357,71 +368,13 @@ impl Sponsor {
             Goal::Plan { .. } => {
                 let mut shown = shown(&plan);
                 shown.rejected.extend(project.unqualified(steering));
-                super::preview::answer(&project.policy, &project.locality, &mut shown);
+                let successor = project.succession(&plan).map(|(node, _)| node);
+                super::preview::answer(&project.policy, &project.locality, successor, &mut shown);
                 self.end(id, Ok(Reply::Planned(Box::new(shown))));
             }
             Goal::Deploy { .. } | Goal::Seek { .. } => self.ask_grants(now, id, plan),
             Goal::Release { .. } => unreachable!("a release of a living cell is placed where the cell is"),
         }
-    }
-
-    fn ask_grants(&mut self, now: Now, id: u64, plan: Plan) {
-        let Some(project) = self.projects.get_mut(&id) else { return };
-        let mut roles: BTreeMap<NodeId, Wanted> = BTreeMap::new();
-        let vote = if matches!(project.goal, Goal::Seek { .. }) { Role::Learn } else { Role::Vote };
-        let (replica, instance) = (project.policy.replica, project.policy.instance);
-        for placed in &plan.voters {
-            let entry = roles.entry(placed.node).or_insert_with(|| (placed.addresses.clone(), Vec::new()));
-            entry.1.push((vote, replica));
-        }
-        for placed in &plan.instances {
-            let entry = roles.entry(placed.node).or_insert_with(|| (placed.addresses.clone(), Vec::new()));
-            entry.1.push((Role::Instance, instance));
-        }
-        let operators = plan.voters.iter().chain(&plan.instances).map(|placed| placed.standing.operator).collect();
-        self.outbox.push(Output::Introduce { request: RequestId(id), operators });
-        let context = Context { request: RequestId(id), ..project.context }.to_wire(now);
-        let (purpose, tenant) = (project.purpose, project.tenant);
-        let app = matches!(project.goal, Goal::Deploy { .. }).then(|| project.app.clone());
-        let pending =
-            roles.iter().map(|(node, (_, roles))| (*node, roles.iter().map(|(role, _)| *role).collect())).collect();
-        project.stage = Stage::Granting { plan, pending, grants: BTreeMap::new() };
-        for (to, (addresses, roles)) in roles {
-            let message = Message::Grant { context, purpose, tenant, roles, app: app.clone() };
-            self.outbox.push(Output::Send { to, addresses, message });
-        }
-        self.await_strangers(now, id, GRANT_MAX);
-    }
-
-    fn on_granted(&mut self, now: Now, from: NodeId, id: u64, result: Result<Vec<Signed<Grant>>, Refusal>) {
-        let Some(project) = self.projects.get_mut(&id) else { return };
-        let is_too_old = result.as_ref().is_ok_and(|given| project.would_drop_requirements(given));
-        let as_planned = result.as_ref().is_ok_and(|given| project.is_as_planned(now, from, given));
-        let Stage::Granting { pending, grants, .. } = &mut project.stage else { return };
-        let Some(asked) = pending.get(&from) else { return };
-        let answers = |given: &Vec<Signed<Grant>>| {
-            let roles = given.iter().filter_map(|grant| Some(grant.open().ok()?.role));
-            roles.eq(asked.iter().copied())
-        };
-        // An answer to an earlier plan. That to this one is on its way.
-        if result.as_ref().is_ok_and(|given| !answers(given)) {
-            return;
-        }
-        pending.remove(&from);
-        let why = match result {
-            Ok(_) if is_too_old => format!("node {} is too old for [require]", from.short()),
-            Ok(given) if as_planned => {
-                grants.insert(from, given);
-                if pending.is_empty() {
-                    self.granted(now, id);
-                }
-                return;
-            }
-            Ok(_) => format!("the grant from node {} does not match its offer and the request", from.short()),
-            Err(refusal) => project.said_no(refusal),
-        };
-        project.exclude.insert(from, why);
-        self.plan_anew(now, id);
     }
 
     fn plan_anew(&mut self, now: Now, id: u64) {
@@ -667,6 +620,10 @@ impl Sponsor {
         let Some(project) = self.projects.get(&id) else { return };
         let (context, goal) = (project.context, project.goal.clone());
         let result = result.map_err(|refusal| project.why_not(refusal));
+        if let Goal::Seek { description, need, .. } = &goal {
+            self.waits.insert((description.cell, need.clone()), project.waits());
+        }
+        self.return_grants(id, |_| true);
         self.forget(id);
         self.answer(&context, &goal, result);
     }
@@ -708,6 +665,7 @@ impl Machine for Sponsor {
 
     fn handle_input(&mut self, now: Now, input: Input) {
         self.outbox.begin_step();
+        self.waits.clear();
         match input {
             Input::Start { context, goal } => self.start(now, context, *goal),
             Input::Keys(keyring) => self.keyring = keyring,
@@ -737,6 +695,7 @@ impl Machine for Sponsor {
 
     fn handle_timeout(&mut self, now: Now) {
         self.outbox.begin_step();
+        self.waits.clear();
         while let Some(id) = self.agenda.pop_due(now) {
             self.on_timeout(now, id);
         }

@@ -1,12 +1,15 @@
 //! What a sponsor and its candidates say to each other.
+use data_encoding::HEXLOWER;
 use minicbor::{Decode, Encode};
 
 use crate::{
     capacity::{Ask, Capabilities, Named},
     cell::{Candidate, CellGenesis, Grant, Receipt, Role},
+    codec,
     context::WireContext,
     id::{ContentHash, NodeId, RequestId, TenantId},
     identity::{Envelope, Envelopes, Signed},
+    internal::Domains,
     reach::Place,
     refusal::Refusal,
     resources::Resources,
@@ -51,10 +54,11 @@ pub enum Message {
         /// For whom.
         #[n(2)]
         tenant: TenantId,
-        /// To what: each gets a grant of its own, or none does.
+        /// To what: each gets a grant of its own, or none does. No roles return the asker's grants for this purpose.
         #[n(3)]
         roles: Vec<(Role, Resources)>,
         /// What a new cell's app is to be called: who knows that the tenant has one of that name says no, `Conflict`. Left out: the cell exists.
+        /// For a node that keeps reserves, a space and a `Succession` in hex may follow.
         #[n(4)]
         app: Option<String>,
     },
@@ -132,6 +136,38 @@ pub struct Demand {
     /// What a replica will use beyond what it does now.
     #[n(2)]
     pub growth: Resources,
+}
+
+/// Asks a new app's voter to reserve room for the failover of its instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Succession {
+    /// Of the instance's node.
+    #[n(0)]
+    pub(crate) domains: Domains,
+    #[n(1)]
+    pub(crate) size: Resources,
+}
+
+/// The `app` of a [`Message::Grant`], which can gain no field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Creation<'a> {
+    pub(crate) app: &'a str,
+    pub(crate) succession: Option<Succession>,
+}
+
+impl<'a> Creation<'a> {
+    pub(crate) fn read(text: &'a str) -> Self {
+        let (app, encoded) = text.split_once(' ').unwrap_or((text, ""));
+        let bytes = HEXLOWER.decode(encoded.as_bytes()).unwrap_or_default();
+        Self { app, succession: codec::decode("succession", &bytes).ok() }
+    }
+
+    pub(crate) fn text(&self) -> String {
+        match &self.succession {
+            Some(succession) => format!("{} {}", self.app, HEXLOWER.encode(&codec::encode(succession))),
+            None => self.app.to_owned(),
+        }
+    }
 }
 
 impl Message {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{HandOver, Node};
+use super::{HandOver, Node, reserving};
 use crate::{
     balance,
-    birth::{Demand, HostInput, Message},
+    birth::{Creation, Demand, HostInput, Message, Room},
     capacity::{self, Admission, Usage},
     id::{CellId, NodeId, OperatorId, TenantId},
     io::{Order, Output},
@@ -19,6 +19,7 @@ impl Node {
     pub(super) fn admit(&mut self, admission: Box<Admission>) {
         self.hand(HandOver::Market(capacity::Input::Capabilities(admission.capabilities)));
         self.hand(HandOver::Balance(balance::Event::Mesh));
+        self.hand(HandOver::Reserves(reserving::Event::Stirred));
         let shard_bytes = admission.shard_bytes();
         if self.admission.replace(admission).map_or(0, |before| before.shard_bytes()) != shard_bytes {
             self.tell_used(self.leases.used());
@@ -59,29 +60,30 @@ impl Node {
     }
 
     /// The answer to a sponsor's request, if the hoster's conditions rule it out.
-    pub(super) fn decline(&self, now: Now, message: &Message) -> Option<Message> {
+    pub(super) fn decline(&self, now: Now, message: &Message, room: &Room) -> Option<Message> {
         let admission = self.admission.as_ref()?;
         match message {
-            Message::Grant { context, purpose, tenant, roles, app } => {
+            Message::Grant { context, purpose, tenant, roles, app } if !roles.is_empty() => {
                 let cell = CellId(purpose.0);
-                let mut usage = self.usage(now, *tenant, app.as_deref());
+                let mut usage = self.usage(now, *tenant, app.as_deref().map(|app| Creation::read(app).app));
                 usage.apps += u64::from(self.leases.description(cell).is_none());
                 usage.resources = roles.iter().fold(usage.resources, |sum, (_, need)| sum.plus(need));
                 let refusal = match admission.objection(*tenant, cell) {
                     Some(reason) => Refusal::definite(Code::Unauthorised, format!("its hoster refuses: {reason}")),
+                    None if matches!(room, Room::Reserved { .. }) => return None,
                     None => admission.check_quota(*tenant, &usage).err()?,
                 };
                 Some(Message::Granted { request: context.request, result: Err(refusal) })
             }
             Message::Store { context, demand: Some(demand), .. } => {
-                let refusal = self.check_demand(now, admission, demand).err()?;
+                let refusal = self.check_demand(now, admission, demand, room).err()?;
                 Some(Message::Stored { request: context.request, result: Err(refusal) })
             }
             _ => None,
         }
     }
 
-    fn check_demand(&self, now: Now, admission: &Admission, demand: &Demand) -> Result<(), Refusal> {
+    fn check_demand(&self, now: Now, admission: &Admission, demand: &Demand, room: &Room) -> Result<(), Refusal> {
         let Demand { tenant, needs, growth } = *demand;
         if !admission.capabilities.contains(needs) {
             let detail = format!("it does not offer {}", needs.without(admission.capabilities));
@@ -90,7 +92,7 @@ impl Node {
         if growth == Resources::default() {
             return Ok(());
         }
-        let used = self.with_shards(self.leases.used());
+        let used = self.with_shards(self.leases.used()).plus(&room.kept());
         capacity::accept(self.host.terms().as_ref(), &used, &[(capacity::Role::Vote, growth)], tenant)?;
         let usage = self.usage(now, tenant, None);
         admission.check_quota(tenant, &Usage { resources: usage.resources.plus(&growth), ..usage })

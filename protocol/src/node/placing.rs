@@ -18,7 +18,7 @@ impl Node {
                 self.send(from, Frame::Birth(Message::naming(context.request, self.name_candidates(&ask))));
             }
             Message::Grant { context, tenant, app: Some(ref app), .. }
-                if let Err(taken) = self.router.is_unused(tenant, app) =>
+                if let Err(taken) = self.router.is_unused(tenant, birth::Creation::read(app).app) =>
             {
                 self.send(from, Frame::Birth(Message::Granted { request: context.request, result: Err(taken) }));
             }
@@ -74,6 +74,8 @@ impl Node {
                 self.hand(HandOver::Recruiter(super::recruiting::Event::Found(cell, found.map(Box::new))));
             }
             SponsorOutput::Found { cell, need, found } => {
+                let waits = self.sponsor.take_waits(cell, &need);
+                self.hand(HandOver::Reserves(super::reserving::Event::Searched(cell, need.clone(), waits)));
                 let input = Box::new(cell::Input::Found { need, found: found.map(Box::new) });
                 self.hand(HandOver::Cells(cells::Input::To { cell, input }));
             }

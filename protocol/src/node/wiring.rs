@@ -55,6 +55,7 @@ impl Node {
             HandOver::Cells(input) => {
                 if let crate::cells::Input::Link { node, up } = input {
                     self.tell_meters(super::billing::Event::Link(node, up));
+                    self.hand(HandOver::Reserves(super::reserving::Event::Stirred));
                 }
                 self.cells.handle_input(now, input);
                 Part::Cells
@@ -68,11 +69,15 @@ impl Node {
                 Part::Leases
             }
             HandOver::Host(input) => {
-                if let crate::birth::HostInput::Received { from, message } = &input
-                    && let Some(answer) = self.decline(now, message)
-                {
-                    self.send(*from, Frame::Birth(answer));
-                    return None;
+                if let crate::birth::HostInput::Received { from, message } = &input {
+                    let room = self.room_for(now, *from, message);
+                    if let Some(answer) = self.decline(now, message, &room) {
+                        self.send(*from, Frame::Birth(answer));
+                        return None;
+                    }
+                    self.host.allow(room);
+                } else {
+                    self.hand(HandOver::Reserves(super::reserving::Event::Stirred));
                 }
                 self.host.handle_input(now, input);
                 Part::Host
@@ -121,6 +126,10 @@ impl Node {
             HandOver::Recruiter(event) => {
                 self.recruit(now, event);
                 Part::Recruiter
+            }
+            HandOver::Reserves(event) => {
+                self.reserve(now, event);
+                Part::Reserves
             }
             HandOver::Metering(event) => {
                 self.meter(now, event);
@@ -172,6 +181,7 @@ impl Node {
                 let due = self.recruiter.due(now);
                 self.review_holders(now, due);
             }
+            Part::Reserves => self.review_reserves(now),
             Part::Surveyor => self.surveyor.handle_timeout(now),
         }
     }
@@ -264,6 +274,7 @@ impl Node {
             }
             Part::Balance => self.balance.poll_timeout(),
             Part::Recruiter => self.recruiter.poll_timeout(),
+            Part::Reserves => self.reserves.poll_timeout(),
             Part::Metering => self.metering.as_ref().and_then(|it| it.poll_timeout()),
             Part::Surveyor => {
                 while let Some(output) = self.surveyor.poll_output() {

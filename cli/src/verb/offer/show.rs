@@ -1,9 +1,11 @@
 //! `bocage offer show`: what a node offers, and how much of it is used.
-use bocage_node::{control::api::Offer, settings::Bandwidth};
+use std::fmt::Write as _;
+
+use bocage_node::{control::api::Offer, internal::Booking, settings::Bandwidth};
 use clap::Args;
 
 use super::{Whose, shown};
-use crate::{control::Control, failure::Failure, invocation::Invocation};
+use crate::{control::Control, failure::Failure, invocation::Invocation, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
@@ -27,13 +29,16 @@ pub(super) struct Offered {
     #[serde(flatten)]
     offer: Offer,
     bandwidth_bytes_per_second: Option<u64>,
+    #[serde(flatten)]
+    booking: Option<Booking>,
 }
 
 impl Offered {
     pub(super) async fn read(control: &Control) -> Result<Option<Self>, Failure> {
         // An older node lacks the route, and limits nothing.
         let bandwidth_bytes_per_second = control.probe("/v1/offer/bandwidth").await.flatten();
-        Ok(control.status().await?.offer.map(|offer| Self { offer, bandwidth_bytes_per_second }))
+        let booking = control.probe("/v1/offer/reserve").await;
+        Ok(control.status().await?.offer.map(|offer| Self { offer, bandwidth_bytes_per_second, booking }))
     }
 
     pub(super) fn limit(&self) -> Option<Bandwidth> {
@@ -41,6 +46,25 @@ impl Offered {
     }
 
     fn text(&self) -> String {
-        format!("{}\nbandwidth per app: {}\n", shown(&self.offer), self.limit().unwrap_or_default())
+        let reserve = self.booking.as_ref().map(|booking| self.reserve(booking)).unwrap_or_default();
+        format!("{}{reserve}\nbandwidth per app: {}\n", shown(&self.offer), self.limit().unwrap_or_default())
+    }
+
+    fn reserve(&self, booking: &Booking) -> String {
+        let offer = &self.offer;
+        let left =
+            |total: u64, used: u64, reserved: u64| say::in_bytes(total.saturating_sub(used).saturating_sub(reserved));
+        let mut text = format!(
+            "\nreserved for failovers: {} memory and {} disk, for {}\nleft for new work: {} memory and {} disk\n",
+            say::in_bytes(booking.memory_bytes_reserved),
+            say::in_bytes(booking.disk_bytes_reserved),
+            say::counted(booking.apps_promised, "app"),
+            left(offer.memory_bytes, offer.memory_bytes_used, booking.memory_bytes_reserved),
+            left(offer.disk_bytes, offer.disk_bytes_used, booking.disk_bytes_reserved),
+        );
+        for (what, _) in booking.warnings() {
+            let _ = writeln!(text, "{}: {what}", say::bold("warning"));
+        }
+        text
     }
 }

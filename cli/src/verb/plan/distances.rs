@@ -1,8 +1,11 @@
-//! The round trips that `plan` shows: to a quorum of the volumes' replicas, and to the app named by `near`.
+//! What `plan` shows beside the placement: the successor, and the round trips to a quorum and to the app named by `near`.
 
-use bocage_node::control::{
-    api::Plan,
-    plan::{FullPlan, Near},
+use bocage_node::{
+    control::{
+        api::Plan,
+        plan::{FullPlan, Near},
+    },
+    internal::Failover,
 };
 use bocage_protocol::{
     codec, id::TenantId, manifest::Manifest, network::Network, placement::estimated_round_trip, time::millis,
@@ -12,6 +15,7 @@ use crate::{
     control::{self, Control, Repeat},
     failure::Failure,
     say,
+    verb::status::failover_line,
 };
 
 #[derive(serde::Serialize)]
@@ -22,6 +26,8 @@ pub(super) struct Distances {
     fsync_measured: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     near: Option<Near>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failover: Option<Failover>,
 }
 
 pub(super) async fn plan(
@@ -33,7 +39,7 @@ pub(super) async fn plan(
     let query = network.near.as_ref().map(|app| format!("?tenant={tenant}&near={}", control::encode(app)));
     let path = format!("/v1/plan{}", query.unwrap_or_default());
     let answer = control.post(&path, codec::encode(&manifest.policy).0, Repeat::Safely).await?;
-    let FullPlan { plan, fsync, near, .. } = control::read(&answer)?;
+    let FullPlan { plan, fsync, near, failover, .. } = control::read(&answer)?;
     match (&network.near, &near) {
         (Some(_), None) => say::warning("this node is too old for near, and ignores it: choose another with --node"),
         // The apps of one compose file are deployed together.
@@ -43,7 +49,7 @@ pub(super) async fn plan(
     let fsync_ms =
         fsync.map(|it| it.ms).or_else(|| estimated_fsync_ms(&plan)).filter(|_| manifest.policy.has_volumes());
     let fsync_measured = fsync_ms.map(|_| fsync.is_some_and(|it| it.measured));
-    Ok((plan, Distances { fsync_ms, fsync_measured, near }))
+    Ok((plan, Distances { fsync_ms, fsync_measured, near, failover }))
 }
 
 /// For a deploy. A token cannot look up another app, and gets no warning.
@@ -79,7 +85,8 @@ impl Distances {
                 None => format!("{app} is not deployed, so this plan does not place instances near it\n"),
             }
         });
-        fsync.into_iter().chain(near).collect()
+        let failover = self.failover.as_ref().map(|failover| failover_line(failover) + "\n");
+        failover.into_iter().chain(fsync).chain(near).collect()
     }
 }
 

@@ -52,7 +52,7 @@ impl Plan {
         let (app, policy) = (&manifest.app, &manifest.policy);
         let (plan, distances) = distances::plan(&control, tenant.id(), &manifest)
             .await
-            .map_err(|it| super::deploy::mention_old_nodes(it, policy))?;
+            .map_err(|it| mention_placement(super::deploy::mention_old_nodes(it, policy), existing.is_some()))?;
         let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
         let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing.as_ref()?, policy, &plan));
         let price_ceiling =
@@ -91,6 +91,14 @@ impl Plan {
         );
         Ok(())
     }
+}
+
+/// A booked mesh has no room for a second copy of an app, which a deploy of that app does not need.
+fn mention_placement(failure: Failure, is_deployed: bool) -> Failure {
+    if !is_deployed || failure.code != "unplaceable" {
+        return failure;
+    }
+    failure.next("this is the plan for a new app: the deployed app keeps its nodes, and needs room only to grow")
 }
 
 /// An older node would drop `[require]` and place the app anywhere.

@@ -3,6 +3,7 @@
 pub(crate) mod backups;
 mod data;
 mod integrity;
+pub(crate) mod room;
 
 use std::{collections::BTreeSet, convert::Infallible};
 
@@ -17,6 +18,7 @@ use bocage_protocol::{
         rollout::{Observations, Phase, Severity, Trouble},
     },
     id::NodeId,
+    internal::FOR_RESERVES,
 };
 
 use super::{
@@ -134,6 +136,7 @@ impl<'a> View<'a> {
                 }
             });
         summary.extend(self.unmentioned_faults(&summary));
+        summary.extend(self.room_notes());
         summary.extend(self.data_notes());
         summary.extend(self.integrity_note());
         if matches!(state, "degraded" | "down")
@@ -191,7 +194,7 @@ impl<'a> View<'a> {
         } else if let Some(lease) = app.leases.iter().find(|it| it.retired.is_none()) {
             ("down", format!("The instance at {} is not responding.", place(&lease.into())))
         } else {
-            ("down", format!("No instance is running, and no node has taken a new one yet.{}", self.price_hint()))
+            ("down", "No instance is running, and no node has taken a new one yet.".into())
         })
     }
 
@@ -203,11 +206,6 @@ impl<'a> View<'a> {
     fn refusal(&self) -> Option<String> {
         let (_, operator, reason) = self.contract.refusing().find(|it| self.app.is_hosted_by(it.0))?;
         Some(format!("{operator} refuses to run it ({})", clause(&reason)))
-    }
-
-    fn price_hint(&self) -> String {
-        let hint = |most| format!(" An instance may cost up to {most} a month: place.max_price replaces that ceiling.");
-        ceiling(self.app).map(hint).unwrap_or_default()
     }
 
     fn failure(&self) -> Option<&str> {
@@ -239,7 +237,7 @@ impl<'a> View<'a> {
         } else if reachable < wanted {
             format!("the data has only {reachable} of {wanted} copies")
         } else if at_home < min {
-            return Some(format!("Serving, but from only {at_home} of {}.{}", instances(min), self.price_hint()));
+            format!("from only {at_home} of {}", instances(min))
         } else if app.moves().any(|(it, _)| it.cause == Cause::Claim)
             || app.members.iter().any(|it| it.is_misplaced(&app.policy))
             || self.leases().any(|it| !app.policy.allows(it.jurisdiction))
@@ -259,6 +257,7 @@ impl<'a> View<'a> {
                 Placement::Instance(_) => "instance",
             };
             let cause = match objection.cause {
+                Cause::Cap if objection.reason == FOR_RESERVES => "reserve",
                 Cause::Cap => "cap",
                 Cause::Claim => "claim",
             };

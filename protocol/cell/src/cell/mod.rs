@@ -12,6 +12,8 @@ mod description;
 mod told;
 mod hosting;
 mod objection;
+pub(crate) mod successor;
+pub(crate) mod waits;
 mod scaling;
 mod authority;
 mod token;

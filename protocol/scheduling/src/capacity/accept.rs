@@ -5,7 +5,7 @@ use bocage_base::{
     resources::Resources,
 };
 
-use crate::capacity::{Role, Terms};
+use crate::capacity::{Role, Terms, obstacle::Obstacle};
 
 /// One request asks for at most so many votes and leases of one node.
 pub const ROLES_MAX: usize = 64;
@@ -33,9 +33,10 @@ pub fn accept(
     };
     let need = roles.iter().fold(Resources::default(), |sum, (_, need)| sum.plus(need));
     let free = terms.total.less(used);
-    if !free.covers(&need) {
+    if let Some(obstacle) = Obstacle::of_room(&free, &need) {
+        let tenant = tenant.short();
         let detail =
-            format!("not enough capacity for tenant {}: it needs {need}, but only {free} is left", tenant.short());
+            format!("not enough capacity for tenant {tenant}, {obstacle}: it needs {need}, but only {free} is left");
         return Err(Refusal::definite(Code::Full, detail));
     }
     Ok(roles.iter().map(|(_, need)| terms.price.per_hour(need)).collect())

@@ -42,7 +42,11 @@ impl Capabilities {
     /// Stores shards of other nodes' buckets.
     pub const SHARDS: Self = Self(1 << 14);
 
-    const NAMES: [(Self, &str); 15] = [
+    /// Reserves room for the failovers of other nodes' apps. For Bocage's own crates.
+    #[doc(hidden)]
+    pub const RESERVES: Self = Self(1 << 15);
+
+    const NAMES: [(Self, &str); 16] = [
         (Self::COMPONENT, "components"),
         (Self::OUTBOUND, "outbound access"),
         (Self::BLOBS, "blob storage"),
@@ -58,6 +62,7 @@ impl Capabilities {
         (Self::NETWORK, "routes and the private network"),
         (Self::PUBLIC_TCP, "public TCP ports"),
         (Self::SHARDS, "shards"),
+        (Self::RESERVES, "failover reserves"),
     ];
 
     /// Containers of an architecture, as OCI names it.

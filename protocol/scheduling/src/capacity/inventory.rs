@@ -1,6 +1,6 @@
 //! What is on offer, as seen from here: presences and offers that gossip brought, less what their hosts say is leased,
 //! with what is known of each node's health. Pure data: [`super::Market`] keeps it, and as a gate names candidates from it.
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
 use bocage_base::{
     codec::Common,
@@ -8,7 +8,7 @@ use bocage_base::{
     id::{MeshId, NodeId, OperatorId},
     interned::{Fingerprint, InternedMap},
     random::mix,
-    resources::VoterPlace,
+    resources::{Resources, VoterPlace},
     time::Timestamp,
 };
 use bocage_membership::{
@@ -18,7 +18,7 @@ use bocage_membership::{
     record::{Keyring, Kind, Known, Scope, Shared, Subject},
 };
 
-use super::{Ask, Named, Offer, summary::ADDRESS_BYTES_MAX};
+use super::{Ask, Capabilities, Named, Offer, reserve::Reserve, summary::ADDRESS_BYTES_MAX};
 use crate::capacity::Candidate;
 
 /// Nodes known of each tier; those beyond it are turned away until others expire. Jurisdictions are not split into districts
@@ -316,12 +316,19 @@ impl Inventory {
             self.offering().filter(|(_, present, offered)| is_there(present) && self.stands(present, offered));
         let there: Vec<(OperatorId, &Offer)> =
             standing.filter_map(|(_, present, offered)| Some((present.by.operator, offered.says()?))).collect();
-        let fits = |(_, offer): &&(OperatorId, &Offer)| {
-            ask.only.is_none_or(|node| offer.node == node)
-                && !self.is_down(offer.node)
-                && offer.free().covers(&ask.need)
+        let is_asked = |(_, offer): &&(OperatorId, &Offer)| {
+            ask.only.is_none_or(|node| offer.node == node) && !self.is_down(offer.node)
         };
-        let mut fitting: Vec<_> = there.iter().filter(fits).collect();
+        let reserve = |node| self.offers.get(&node).map(|record| Reserve::published_in(record)).unwrap_or_default();
+        let fits = |(_, offer): &&(OperatorId, &Offer)| {
+            let keeps_reserves = offer.supports(Capabilities::RESERVES);
+            offer.free().covers(&ask.need)
+                && (!keeps_reserves || reserve(offer.node).deduct_from(offer).free().covers(&ask.need))
+        };
+        let (mut fitting, mut full): (Vec<_>, Vec<_>) = there.iter().filter(is_asked).partition(fits);
+        // They fill up a short answer: a failover or repair may still fit, and an error can say what they lack.
+        full.retain(|(_, offer)| offer.supports(Capabilities::RESERVES) && offer.total != Resources::default());
+        full.sort_by_key(|(_, offer)| Reverse(offer.free().memory_bytes));
         let salt = ask.salt.unwrap_or(0);
         let objection = |node| claims.objection(Some(ask.requires.as_deref()?), &self.present.get(&node)?.by.standing);
         let is_unfit =
@@ -332,7 +339,8 @@ impl Inventory {
         let mut operators = BTreeSet::new();
         let (firsts, seconds): (Vec<_>, Vec<_>) =
             fitting.into_iter().partition(|(operator, _)| operators.len() < count && operators.insert(*operator));
-        let best_first = firsts.into_iter().chain(seconds).take(count).filter_map(|(_, it)| self.capacity(it.node));
+        let best_first = firsts.into_iter().chain(seconds).chain(full).take(count);
+        let best_first = best_first.filter_map(|(_, offer)| self.capacity(offer.node));
         Named {
             candidates: best_first.map(|it| (it.candidate(), it.addresses.to_vec())).collect(),
             withheld: Vec::new(),

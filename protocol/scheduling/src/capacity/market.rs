@@ -22,6 +22,7 @@ use super::{
     Ask, Capabilities, Inventory, Named, Offer, Summary,
     offer::material,
     rendezvous,
+    reserve::Reserve,
     summary::{GATE_ADDRESSES_MAX, GATES_MAX},
 };
 use crate::capacity::Terms;
@@ -124,6 +125,7 @@ pub struct Market {
     rng: Rng,
     terms: Option<Terms>,
     used: Resources,
+    reserve: Reserve,
     capabilities: Option<Capabilities>,
     /// The last offer given to membership, and since when it says so.
     offered: Option<(Offer, Instant)>,
@@ -209,6 +211,7 @@ impl Market {
             cadence: Cadence::default(),
             terms,
             used: Resources::default(),
+            reserve: Reserve::default(),
             capabilities: None,
             offered: None,
             summed: None,
@@ -271,6 +274,24 @@ impl Market {
         self.offered.as_ref().map(|(offer, _)| offer)
     }
 
+    /// The published offer as new work finds it. For Bocage's own crates.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bookable(&self) -> Option<Offer> {
+        self.published().map(|offer| self.reserve.deduct_from(offer))
+    }
+
+    /// Publishes the reserve with the offer. It changes only [`Machine::poll_timeout`]. For Bocage's own crates.
+    #[doc(hidden)]
+    pub fn set_reserve(&mut self, now: Now, reserve: &Reserve) {
+        if self.reserve != *reserve {
+            self.reserve = reserve.clone();
+            if self.terms.is_some() {
+                self.announce_soon(now);
+            }
+        }
+    }
+
     fn jurisdiction(&self) -> Jurisdiction {
         self.identity.certificate().jurisdiction
     }
@@ -288,7 +309,7 @@ impl Market {
     fn set_used(&mut self, now: Now, used: Resources) {
         self.used = used;
         let Some((offer, _)) = &self.offered else { return };
-        if self.terms.is_some() && material(&offer.used, &used, &offer.total) {
+        if self.terms.is_some() && offer.is_outdated_by(&used, &self.reserve) {
             self.announce_soon(now);
         }
     }
@@ -319,7 +340,7 @@ impl Market {
             line: 0,
             generation: 0,
             lifetime,
-            content: codec::encode(&offer),
+            content: self.reserve.publish(&offer),
         }));
         let among_many = self.cadence.after(&mut self.rng, now.wall, lifetime);
         // Somewhat less than half of it from now, so that a mesh that started together does not renew together: and before this node's

@@ -15,6 +15,8 @@ mod shortlist;
 mod accept;
 mod admission;
 mod capabilities;
+pub(crate) mod reserve;
+pub(crate) mod obstacle;
 #[doc(hidden)]
 pub mod fixture;
 

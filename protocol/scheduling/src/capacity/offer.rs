@@ -6,7 +6,7 @@ use bocage_base::{
 use bocage_membership::record::{Content, Kind, Known};
 use minicbor::{Decode, Encode};
 
-use super::Capabilities;
+use super::{Capabilities, reserve::Reserve};
 
 /// The content of a record that the node signs under its certificate; its scope is the node's jurisdiction.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -49,9 +49,17 @@ impl Offer {
     /// with the next renewal.
     #[must_use]
     pub fn is_like(before: &Known, record: &Known) -> bool {
+        let reserve = Reserve::published_in(record);
         before.says::<Self>().zip(record.says::<Self>()).is_some_and(|(before, after)| {
-            Self { used: after.used, ..*before } == *after && !material(&before.used, &after.used, &before.total)
-        })
+            Self { used: after.used, ..*before } == *after && !before.is_outdated_by(&after.used, &reserve)
+        }) && Reserve::published_in(before) == reserve
+    }
+
+    /// Whether planners should hear of this use before the next renewal. The last of a node's room counts most where
+    /// it keeps reserves, because a refusal there costs a plan one of few possible successors.
+    pub(super) fn is_outdated_by(&self, used: &Resources, reserve: &Reserve) -> bool {
+        let left = if self.supports(Capabilities::RESERVES) { reserve.deduct_from(self).free() } else { self.total };
+        material(&self.used, used, &left)
     }
 }
 

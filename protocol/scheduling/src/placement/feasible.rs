@@ -9,7 +9,7 @@ use bocage_base::{
     resources::{Currency, Jurisdiction, Resources},
 };
 
-use super::{Policy, Request, Want};
+use super::{Policy, Request, Want, successor::Pinned};
 use crate::capacity::{Capabilities, Capacity, Health};
 
 /// A node that may serve, with what it asks.
@@ -28,6 +28,8 @@ pub(super) struct Feasible<'a> {
     pub(super) instance_price: u64,
     /// How far it is from the app that this one should be near. Lower is closer.
     pub(super) band: usize,
+    /// It ranks before all others, whatever it asks.
+    pub(super) is_pinned: bool,
 }
 
 impl Feasible<'_> {
@@ -83,11 +85,11 @@ pub enum Reason {
 }
 
 /// Sorts the inventory into who may serve and who may not.
-pub(super) fn sift<'a>(request: &Request, inventory: impl IntoIterator<Item = &'a Capacity>) -> Sifted<'a> {
+pub(super) fn sift<'a>(request: &Request, inventory: &[&'a Capacity], pinned: Option<Pinned>) -> Sifted<'a> {
     let policy = &request.policy;
     let (mut feasible, mut rejected, mut known) = (Vec::new(), Vec::new(), BTreeSet::new());
     for capacity in inventory {
-        match examine(request, capacity) {
+        match examine(request, capacity, pinned) {
             Ok(candidate) => feasible.push(candidate),
             Err(reason) => rejected.push((capacity.offer.node, reason)),
         }
@@ -110,7 +112,7 @@ pub(super) fn is_home(policy: &Policy, jurisdiction: Jurisdiction) -> bool {
     policy.is_home(jurisdiction)
 }
 
-fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>, Reason> {
+fn examine<'a>(request: &Request, capacity: &'a Capacity, pinned: Option<Pinned>) -> Result<Feasible<'a>, Reason> {
     let policy = &request.policy;
     let jurisdiction = capacity.by.standing.jurisdiction;
     let home = is_home(policy, jurisdiction);
@@ -130,7 +132,10 @@ fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>
     if !capacity.offer.supports(policy.replica_needs()) {
         return Err(Reason::Lacks(policy.replica_needs().without(capacity.offer.capabilities.unwrap_or_default())));
     }
-    let standby = if policy.has_volumes() || policy.is_bucket() { policy.instance } else { Resources::default() };
+    // Without a chosen successor, any voter of an app with data may have to run it.
+    let is_standby = pinned.is_none() && (policy.has_volumes() || policy.is_bucket());
+    let standby = if is_standby { policy.instance } else { Resources::default() };
+    let node = capacity.offer.node;
     let votes = home && free.covers(&policy.replica.plus(&standby));
     let copies = !home && free.covers(&policy.replica);
     let hosts = free.covers(&policy.instance) && capacity.offer.supports(policy.instance_needs());
@@ -138,9 +143,11 @@ fn examine<'a>(request: &Request, capacity: &'a Capacity) -> Result<Feasible<'a>
     if !(votes || copies || hosts) || free == Resources::default() {
         return Err(Reason::TooSmall { free });
     }
+    let hosts = hosts && pinned.is_none_or(|pinned| pinned.writer == node || !home);
+    let is_pinned = pinned.is_some_and(|pinned| pinned.writer == node || pinned.successor == Some(node));
     let replica_price = capacity.offer.price.per_hour(&policy.replica);
     let instance_price = capacity.offer.price.per_hour(&policy.instance);
-    Ok(Feasible { capacity, home, votes, copies, hosts, replica_price, instance_price, band: 0 })
+    Ok(Feasible { capacity, home, votes, copies, hosts, replica_price, instance_price, band: 0, is_pinned })
 }
 
 /// Prices in two currencies cannot be compared or added. Where the tenant names none, the plan is made in the one in

@@ -22,6 +22,7 @@ mod round_trips;
 mod measured;
 mod near;
 mod matching;
+pub(crate) mod successor;
 mod explain;
 mod check;
 mod placing;

@@ -14,6 +14,7 @@ use super::{
     rank::{self, Aim, Ranked},
     spread::{self, Loads},
     steering::Barred,
+    successor,
 };
 use crate::capacity::{Capacity, Role};
 
@@ -54,7 +55,22 @@ pub(super) fn planned<'a>(
     if let Some(message) = contradiction(&request.policy) {
         return Err(Unplaceable { rule: Rule::Policy, message });
     }
-    let mut sifted = feasible::sift(request, inventory);
+    let nodes: Vec<_> = inventory.into_iter().collect();
+    let plan_with = |pinned| best_plan(request, feasible::sift(request, &nodes, pinned), aim, barred, locality);
+    let plain = plan_with(None);
+    if request.want != Want::All || !successor::needs_successor(&request.policy) {
+        return plain;
+    }
+    successor::improve(request, &nodes, plain, locality.near.is_empty(), |pinned| plan_with(Some(pinned)).ok())
+}
+
+fn best_plan(
+    request: &Request,
+    mut sifted: Sifted<'_>,
+    aim: Aim<'_>,
+    barred: &Barred,
+    locality: &Locality,
+) -> Result<Plan, Unplaceable> {
     for candidate in &mut sifted.feasible {
         candidate.votes &= !barred.votes.contains(&candidate.capacity.offer.node);
         candidate.hosts &= !barred.instances.contains(&candidate.capacity.offer.node);
@@ -75,6 +91,12 @@ pub(super) fn planned<'a>(
         }
         _ => Ok(cheapest.finish(request, &sifted, locality)),
     }
+}
+
+pub(super) fn is_within_price(policy: &Policy, price_per_hour: u64) -> bool {
+    policy.max_price.is_none_or(|limit| {
+        u128::from(price_per_hour) * u128::from(HOURS_A_MONTH) <= u128::from(limit.minor) * u128::from(MICRO)
+    })
 }
 
 /// What a policy must not say; the manifest refuses it earlier, but a release may come from anywhere.
@@ -254,9 +276,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn within_price(&self, request: &Request) -> bool {
-        request.policy.max_price.is_none_or(|limit| {
-            u128::from(self.price_per_hour) * u128::from(HOURS_A_MONTH) <= u128::from(limit.minor) * u128::from(MICRO)
-        })
+        is_within_price(&request.policy, self.price_per_hour)
     }
 
     fn finish(self, request: &Request, sifted: &Sifted<'_>, locality: &Locality) -> Plan {

@@ -2,7 +2,7 @@
 //! salt, so that apps placed at one time do not all land on the same nodes.
 use std::time::Duration;
 
-use bocage_base::id::NodeId;
+use bocage_base::{id::NodeId, resources::Resources};
 
 use super::feasible::Feasible;
 use crate::capacity::{Capacity, Offer};
@@ -76,10 +76,18 @@ fn ranked<'a>(
     salt: u64,
     asks: impl Fn(&Feasible<'a>) -> Option<u64>,
 ) -> Vec<Ranked<'a>> {
-    let rank = |of: &Feasible<'a>| Some(Ranked { score: score(asks(of)?, of.capacity, aim), of: *of });
+    let rank = |of: &Feasible<'a>| {
+        let score = score(asks(of)?, of.capacity, aim);
+        Some(Ranked { score: if of.is_pinned { 0 } else { score }, of: *of })
+    };
     let mut ranked: Vec<_> = feasible.iter().filter_map(rank).collect();
     ranked.sort_unstable_by_key(|one| one.key(salt));
     ranked
+}
+
+/// The usual score of a node for work of this size.
+pub(super) fn by_price_and_load(node: &Capacity, work: &Resources) -> Score {
+    score(node.offer.price.per_hour(work), node, Aim::Best)
 }
 
 /// How full a node is in the dimension of which it has least left, in thousandths.

@@ -1,6 +1,7 @@
 //! Stories of placement, and properties: every plan keeps its policy, whatever the mesh; the same mesh in any order gives
 //! the same plan; where brute force finds voters, so does the plan.
 mod distances;
+mod successors;
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 

@@ -1,7 +1,11 @@
 use super::*;
 use crate::{
+    birth::wire::Succession,
     cell::fixture,
     context::{Context, WireContext},
+    id::OperatorId,
+    internal::Domains,
+    resources::Site,
 };
 
 const NOW: Now = Now { instant: Instant::START, wall: fixture::FOUNDED };
@@ -152,7 +156,20 @@ fn the_next_try_of_a_deploy_voids_the_grants_of_the_last() {
     assert!(is_granted(SPONSOR, b"first", "shop") && is_granted(SPONSOR, b"second", "shop"));
     assert!(!is_granted(SPONSOR, b"third", "blog"), "another app");
     assert!(!is_granted(NodeId([8; 32]), b"fourth", "shop"), "nobody voids what another asked for");
-    assert_eq!(host.granted.iter().map(|granted| granted.purpose).collect::<Vec<_>>(), [ContentHash::of(b"second")]);
+    assert_eq!(host.grants.0.iter().map(|granted| granted.purpose).collect::<Vec<_>>(), [ContentHash::of(b"second")]);
+}
+
+#[test]
+fn only_its_asker_can_return_a_grant() {
+    for (from, is_freed) in [(SPONSOR, true), (NodeId([8; 32]), false)] {
+        let (mut host, cell) = (started(&fixture::hosts(1)[0]), CellId([1; 32]));
+        assert!(grants_gib(&mut host, cell, Role::Instance, 10, Some("shop")));
+        let (purpose, tenant) = (ContentHash(cell.0), TenantId::default());
+        let message = Message::Grant { context: context(), purpose, tenant, roles: Vec::new(), app: None };
+        host.handle_input(NOW, Input::Received { from, message });
+        assert_eq!(host.poll_output(), None);
+        assert_eq!(grants_gib(&mut host, CellId([2; 32]), Role::Instance, 10, None), is_freed);
+    }
 }
 
 #[test]
@@ -165,4 +182,66 @@ fn parking_frees_what_the_grant_of_the_lease_held() {
     assert!(grants(&mut host, 1) && !grants(&mut host, 2));
     host.handle_input(NOW, Input::Parked(CellId([1; 32])));
     assert!(grants(&mut host, 2));
+}
+
+/// Asks for so many of the host's 16 GiB, and for the same share of its CPU.
+fn grants_gib(host: &mut Host, cell: CellId, role: Role, gib: u64, app: Option<&str>) -> bool {
+    let roles = [(role, Resources { cpu_millis: gib * 500, memory_bytes: gib << 30, disk_bytes: 0 })];
+    let is_granted = host.grant(NOW, SPONSOR, ContentHash(cell.0), TenantId::default(), &roles, app).is_ok();
+    while host.poll_output().is_some() {}
+    is_granted
+}
+
+fn gib(amount: u64) -> Resources {
+    Resources { memory_bytes: amount << 30, ..Resources::default() }
+}
+
+fn at(operator: u8) -> Domains {
+    Domains::new(OperatorId([operator; 32]), fixture::law("FR"), &Site(operator.to_string()))
+}
+
+/// A node that had taken on a replica counted it twice for two minutes, and a failover waited for that.
+#[test]
+fn a_grant_that_has_been_used_counts_once() {
+    let hosts = fixture::hosts(3);
+    let app = State::found(&fixture::genesis(&hosts)).unwrap().description();
+    for (holder, role, is_released) in [(1, Role::Learn, true), (0, Role::Instance, true), (1, Role::Instance, false)] {
+        let mut host = started(&hosts[holder]);
+        assert!(grants_gib(&mut host, app.cell, role, 6, None));
+        host.handle_input(NOW, Input::Used(gib(6)));
+        host.settle(&app);
+        assert_eq!(grants_gib(&mut host, CellId([9; 32]), Role::Instance, 10, None), is_released, "{role:?}");
+    }
+}
+
+#[test]
+fn new_work_leaves_the_reserve_and_a_failover_leaves_only_what_is_owed() {
+    let mut reserve = Reserve::default();
+    reserve.add(at(1), &gib(6));
+    let cases = [
+        (Room::Outside(reserve.clone()), 0, 2, true),
+        (Room::Outside(reserve), 0, 3, false),
+        (Room::Outside(Reserve::default()), 8_000, 1, false),
+        (Room::Reserved { owed: gib(0) }, 8_000, 8, true),
+        (Room::Reserved { owed: gib(0) }, 0, 9, false),
+        (Room::Reserved { owed: gib(6) }, 0, 3, false),
+    ];
+    for (room, cpu_millis, wanted, expected) in cases {
+        let mut host = started(&fixture::hosts(1)[0]);
+        host.handle_input(NOW, Input::Used(Resources { cpu_millis, ..gib(8) }));
+        host.allow(room.clone());
+        assert_eq!(grants_gib(&mut host, CellId([1; 32]), Role::Instance, wanted, None), expected, "{room:?} {wanted}");
+    }
+}
+
+#[test]
+fn concurrent_deploys_cannot_be_promised_the_same_room() {
+    let mut host = started(&fixture::hosts(1)[0]);
+    let mut succeeds = |app: u8, writer: u8| {
+        let succession = Some(Succession { domains: at(writer), size: gib(10) });
+        let name = Creation { app: &app.to_string(), succession }.text();
+        grants_gib(&mut host, CellId([app; 32]), Role::Vote, 1, Some(&name))
+    };
+    assert_eq!([succeeds(1, 1), succeeds(2, 1), succeeds(3, 2)], [true, false, true]);
+    assert!(!grants_gib(&mut host, CellId([4; 32]), Role::Vote, 5, None), "other work leaves it free too");
 }

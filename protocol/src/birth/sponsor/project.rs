@@ -10,14 +10,16 @@ use super::{
     Refusal, Resources, Role, Seeking, Signed, TenantAction, Want, placement,
 };
 use crate::{
-    capacity::{Named, Shortlist, WITHHELD_MAX},
+    capacity::{Capacity, Named, Shortlist, WITHHELD_MAX},
     cell::{
         Brief, Cause, Placement, TenantCommand,
         state::{RULES_MAX, RULES_OF_CONVERGING, RULES_OF_CREDENTIALS, RULES_OF_HOSTING},
     },
     charter::Credentials,
+    context::WireContext,
     id::{CellId, ContentHash, MeshId, NodeId, OperatorId, TenantId},
     identity::{Admitted, Endorsed, Genesis, Lineage, Succession},
+    internal::{Obstacle, without_cpu},
     placement::{Current, Placing, Rule, Steering, Unplaceable},
     record::Keyring,
     refusal::Code,
@@ -129,6 +131,8 @@ pub(super) struct Project {
     pub(super) cell: Option<Box<Description>>,
     pub(super) locality: placement::Locality,
     pub(super) rounds: u32,
+    /// The nodes that may hold a grant for a new app, and how they were asked.
+    pub(super) asked: BTreeMap<NodeId, (Vec<Address>, WireContext)>,
     /// Who said no, and why.
     pub(super) exclude: BTreeMap<NodeId, String>,
     /// Their operators.
@@ -221,6 +225,7 @@ impl Project {
             rounds: 0,
             exclude: BTreeMap::new(),
             declined: BTreeSet::new(),
+            asked: BTreeMap::new(),
             name_taken: None,
             credentials: BTreeMap::new(),
             shortlist: Shortlist::new(mesh, keyring, admitted),
@@ -241,6 +246,11 @@ impl Project {
         if refusal.code != Code::Unplaceable {
             return refusal;
         }
+        let shortages = self.waits().into_iter().map(|wait| (wait.obstacle, wait.at.named()));
+        let refusal = match Obstacle::summary(shortages) {
+            Some(summary) => Refusal::definite(refusal.code, format!("{}. For this app, {summary}", refusal.detail)),
+            None => refusal,
+        };
         match (&self.name_taken, self.exclude.values().next()) {
             (Some(taken), _) => taken.clone(),
             (None, Some(why)) if !refusal.detail.contains(why) => {
@@ -312,6 +322,9 @@ impl Project {
     /// The least that a candidate must have free.
     pub(super) fn need(&self) -> Resources {
         match &self.goal {
+            // An older gateway omits the nodes that lack it, although a failover or repair may fit there.
+            Goal::Seek { .. } if self.is_failover() && self.only().is_some() => Resources::default(),
+            Goal::Seek { need, .. } if need.replaces.is_some() => without_cpu(&self.policy.replica),
             Goal::Seek { need, .. } if need.role != Seeking::Instance => self.policy.replica,
             Goal::Seek { .. } => self.policy.instance,
             Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => {
@@ -339,6 +352,10 @@ impl Project {
                 pending.retain(|(jurisdiction, _)| *jurisdiction != asked.0);
             }
         }
+    }
+
+    pub(super) fn candidates(&self) -> impl Iterator<Item = &Capacity> {
+        self.shortlist.candidates()
     }
 
     /// Operators that have declined since the last call. A duplicate name is the tenant's mistake, and not counted.
@@ -421,7 +438,9 @@ impl Project {
                     && ceiling
                         .is_none_or(|most| most.allows(&self.policy, it.by.standing.jurisdiction, per_hour, currency))
             });
-            steering.plan_in(&self.locality, placing, &request, candidates)
+            self.plan_in_room(&request, &candidates.collect::<Vec<_>>(), |request, nodes| {
+                steering.plan_in(&self.locality, placing, request, nodes.iter().map(AsRef::as_ref))
+            })
         };
         // A named operator is better than a missing replica, but no better than itself.
         let needs_anybody = !integrity.named.is_empty() && (rejoins.is_some() || !replaces_named);
@@ -599,9 +618,13 @@ fn speaks(
     Err("the release is not signed by the tenant's current key: deploy with the current key file".to_owned())
 }
 
-/// A copy belongs beside the instance that runs under its law: in a cut that one can read from no other node.
+/// A lost instance goes to its successor. A copy belongs beside the instance that runs under its law: in a cut that one
+/// can read from no other node.
 fn first_choice(goal: &Goal) -> Option<NodeId> {
-    let Goal::Seek { description, need, .. } = goal else { return None };
+    let Goal::Seek { description, need, brief } = goal else { return None };
+    if *need == Need::instance() {
+        return super::room::successor_to_ask(description, &brief.unlinked);
+    }
     let law = need.law.filter(|_| need.role == Seeking::Copy)?;
     let mut hosts = description.leases.iter().filter(|lease| lease.jurisdiction == law).map(|lease| lease.node);
     hosts.find(|host| description.members.iter().all(|member| member.node != *host))

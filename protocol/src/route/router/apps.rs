@@ -6,7 +6,7 @@ use super::Router;
 use crate::{
     birth::host_of,
     command::AppShown,
-    id::{CellId, TenantId},
+    id::{CellId, NodeId, TenantId},
     refusal::{Code, Refusal},
     route::DELETED_APPS,
 };
@@ -51,6 +51,12 @@ impl Router {
         }
         apps.sort();
         apps
+    }
+
+    /// The voters that a cell's binding names, if it is this tenant's.
+    pub(crate) fn voters_of(&self, tenant: TenantId, cell: CellId) -> Vec<NodeId> {
+        let binding = self.bindings.of_cell(cell).find(|binding| binding.tenant == tenant);
+        binding.iter().flat_map(|binding| &binding.voters).map(|(node, _)| *node).collect()
     }
 
     fn deleted_apps(&self, tenant: TenantId) -> Vec<AppShown> {

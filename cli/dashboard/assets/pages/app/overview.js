@@ -15,6 +15,12 @@ const SURVIVES = {
   site: 'Placed to survive the loss of any one operator or site.',
   jurisdiction: 'Placed to survive the loss of any one operator, site or country.',
 };
+const survives = (cell, failover) => {
+  if (!failover) return SURVIVES[cell.grade];
+  return failover.reserved
+    ? `${SURVIVES[cell.grade]} Room for a failover is reserved at ${failover.place}.`
+    : `${SURVIVES[failover.data_grade]} No failover is promised: ${failover.reason}.`;
+};
 const LEGEND = { good: 'Serves', info: 'Holds a copy', idle: 'Unused', bad: 'Down' };
 
 const WHY = ['Why here', (it) => muted(capital(it.why)), 'wide'];
@@ -97,7 +103,7 @@ export function Overview({ status }) {
     <${Traffic} app=${status.app} />
     <${Card} title="Instances"><${Table} columns=${INSTANCES} rows=${status.instances} empty=${none} /><//>
     ${optional('Services', SERVICES, status.services)}
-    <${Card} title="Copies of its data" hint=${SURVIVES[cell.grade]}>
+    <${Card} title="Copies of its data" hint=${survives(cell, status.failover)}>
       <${Table} columns=${replicas} rows=${cell.replicas} />
     <//>
     ${optional('Scheduled jobs', JOBS, status.cron)}`;

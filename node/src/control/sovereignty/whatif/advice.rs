@@ -9,7 +9,7 @@ use bocage_protocol::{
 
 use super::{
     Fault, Survivors,
-    layout::{Layout, left},
+    layout::{Layout, Standby, left},
 };
 
 /// With fewer countries, one of them holds a majority of the voters.
@@ -43,6 +43,11 @@ pub(super) fn remedies(layout: &Layout, survivors: Survivors<'_>) -> Vec<Remedy>
 }
 
 fn more_instances(layout: &Layout, survivors: Survivors<'_>) -> Option<Remedy> {
+    if left(&layout.instances, survivors) == 0 && matches!(layout.standby, Standby::Missing(_)) {
+        return Some(Remedy::plain(
+            "Lower the app's memory or widen place.home, so that another node can reserve room.",
+        ));
+    }
     if left(&layout.instances, survivors) > 0 || layout.policy.has_volumes() {
         return None;
     }

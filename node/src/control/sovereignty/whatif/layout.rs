@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 
 use bocage_protocol::{
-    cell::{Description, InstanceState, Member},
+    cell::{Description, InstanceState, Member, history::Location},
     id::NodeId,
+    internal::Successor,
     placement::{AwayInCut, Policy},
     resources::{Site, VoterPlace},
     shares::MeshView,
 };
 use jiff::SignedDuration;
 
-use super::{Availability, Side, Survivors};
+use super::{Availability, Fault, Side, Survivors};
+use crate::history::health::View;
 
 /// The lists leave out nodes that are already down.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +27,62 @@ pub(super) struct Layout {
     pub(super) readers: Vec<VoterPlace>,
     /// Nodes in any country that could start an instance.
     pub(super) spares: Vec<VoterPlace>,
+    pub(super) standby: Standby,
+}
+
+/// What is reserved for the failover of an app's only container instance.
+#[derive(Clone, Debug, Default)]
+pub(super) enum Standby {
+    #[default]
+    NotNeeded,
+    Reserved {
+        place: VoterPlace,
+        name: String,
+        /// It also has room if the instance's whole jurisdiction is lost.
+        covers_jurisdiction: bool,
+    },
+    /// With the reason.
+    Missing(String),
+}
+
+impl Standby {
+    fn of(app: &Description) -> Self {
+        let view = View::of_leader(app);
+        match view.successor() {
+            _ if !Successor::is_needed_by(app) => Self::NotNeeded,
+            Some((successor, at)) => Self::Reserved {
+                place: VoterPlace { operator: at.operator, site: at.site.clone(), jurisdiction: at.jurisdiction },
+                name: Location::from(at).named(),
+                covers_jurisdiction: successor.promise.covers_jurisdiction,
+            },
+            None => Self::Missing(view.why_no_successor()),
+        }
+    }
+
+    /// Other apps compete for any room that is not reserved, so only a promise counts. `None`: the app needs none.
+    fn after_failover(&self, survivors: Survivors<'_>) -> Option<(Availability, String)> {
+        let is_partition = matches!(survivors, Survivors::Inside(_) | Survivors::Outside(Fault::Cut(_)));
+        let why = match self {
+            Self::NotNeeded => return None,
+            Self::Reserved { place, name, .. } if !survivors.include(place) => {
+                format!("{name}, which has, is lost too")
+            }
+            Self::Reserved { name, covers_jurisdiction: false, .. } if is_partition => {
+                format!("{name} has room for the loss of an operator or site, but not of a whole country")
+            }
+            Self::Reserved { name, .. } => {
+                let reason = format!(
+                    "a quorum remains, and restarts the app after a short outage, in the room reserved at {name}"
+                );
+                return Some((Availability::Writable, reason));
+            }
+            Self::Missing(why) => why.clone(),
+        };
+        Some((
+            Availability::Down,
+            format!("a quorum remains, but no node that is left has reserved room for it: {why}"),
+        ))
+    }
 }
 
 impl Layout {
@@ -58,6 +116,7 @@ impl Layout {
             instances: leases().map(|it| place(it.operator, &it.site, it.jurisdiction)).collect(),
             readers: readers.map(|it| place(it.operator, &it.site, it.jurisdiction)).collect(),
             spares: spares.map(|it| it.by.standing.clone()).chain(silent).collect(),
+            standby: Standby::of(app),
         }
     }
 
@@ -74,7 +133,7 @@ impl Layout {
         let (voters_left, instances_left) = (left(&self.voters, survivors), left(&self.instances, survivors));
         let (outcome, reason) = match (self.has_quorum(survivors), instances_left) {
             _ if self.policy.scale.max == 0 => (Availability::Down, "the app is stopped".into()),
-            (true, 0) => self.after_failover(survivors),
+            (true, 0) => self.standby.after_failover(survivors).unwrap_or_else(|| self.after_failover(survivors)),
             (true, _) => (Availability::Writable, "a quorum and an instance remain".into()),
             (false, 0) => (Availability::Down, "no quorum and no instance".into()),
             (false, _) => self.without_quorum(survivors),

@@ -6,6 +6,7 @@ use bocage_protocol::{
 
 use super::{
     Availability::{Down, ReadOnly, Writable},
+    layout::Standby,
     *,
 };
 
@@ -31,6 +32,7 @@ fn layout(instances: &str) -> Layout {
         instances: places(instances),
         readers: places(instances).into_iter().filter(|it| it.jurisdiction == code("CN")).collect(),
         spares: places("FR/lyon DE/bonn AU/perth BE/ghent"),
+        standby: Standby::NotNeeded,
     }
 }
 
@@ -50,6 +52,26 @@ fn a_lost_instance_needs_a_node_and_room_below_the_maximum() {
     check(&app, Survivors::Outside(&fire), Down, "about 10m");
     app.spares = places("BE/ghent");
     check(&app, Survivors::Outside(&fire), Down, "widen place.home");
+}
+
+#[test]
+fn a_container_is_promised_only_the_room_that_is_reserved_for_it() {
+    let (fire, cut) = (Fault::fire("bonn"), Fault::Cut(code("DE")));
+    let reserved = |at: &str, covers_jurisdiction| Standby::Reserved {
+        place: places(at).remove(0),
+        name: at.into(),
+        covers_jurisdiction,
+    };
+    let cases = [
+        (reserved("FR/lyon", false), &fire, Writable, "in the room reserved at FR/lyon"),
+        (reserved("FR/lyon", true), &cut, Writable, "in the room reserved at FR/lyon"),
+        (reserved("FR/lyon", false), &cut, Down, "not of a whole country"),
+        (reserved("DE/bonn", true), &fire, Down, "is lost too"),
+        (Standby::Missing("memory is short at lyon".into()), &fire, Down, "memory is short at lyon"),
+    ];
+    for (standby, fault, outcome, words) in cases {
+        check(&Layout { standby, ..layout("DE/bonn") }, Survivors::Outside(fault), outcome, words);
+    }
 }
 
 #[test]

@@ -36,6 +36,8 @@ pub enum DataBug {
     LargestSize,
     /// A meter accrues the longest time that a voter reports.
     LongestTime,
+    /// A successor promises room, and lets new work use it.
+    MissingReserve,
 }
 
 thread_local! {

@@ -240,6 +240,15 @@ impl From<&Evidence> for Reason {
     }
 }
 
+impl Location {
+    /// Such as `alder in Roubaix (FR)`. For Bocage's own crates.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn named(&self) -> String {
+        format!("{} in {} ({})", self.operator, self.site, self.jurisdiction)
+    }
+}
+
 impl From<&Member> for Location {
     fn from(it: &Member) -> Self {
         let (operator, site) = (it.operator_name.clone(), it.site.clone());

@@ -62,6 +62,8 @@ pub(super) struct Leading {
     proposed: BTreeMap<Proposed, Instant>,
     /// The joining learner, and an index by which it was a member.
     joined_by: Option<(ReplicaId, u64)>,
+    /// Since when an app with volumes needs a new writer.
+    writer_needed: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,6 +189,7 @@ impl Replica {
         self.leading.searches.abandon();
         self.leading.proposed.clear();
         self.leading.joined_by = None;
+        self.leading.writer_needed = None;
         self.wiped = Wiped::default();
     }
 
@@ -223,9 +226,17 @@ impl Replica {
         let Some(state) = &self.state else { return };
         self.leading.look_at(state, now);
         self.leading.joined_by = self.joined_by(state);
+        self.leading.writer_needed = self.writer_needed(state);
         for step in mend::mend(state, &self.seen(state)) {
             self.take_step(step);
         }
+    }
+
+    /// The turns go on through a writer that fails to start, or the same voter would be asked first every time.
+    fn writer_needed(&self, state: &State) -> Option<Instant> {
+        let is_starting = state.leases().any(|lease| lease.served.is_none());
+        let is_needed = state.policy().has_volumes() && super::writer::is_needed(state, &self.seen(state));
+        self.leading.writer_needed.filter(|_| is_needed || is_starting).or(is_needed.then_some(self.now.instant))
     }
 
     fn joined_by(&self, state: &State) -> Option<(ReplicaId, u64)> {
@@ -268,6 +279,7 @@ impl Replica {
             calm_for: led_for.min(self.now.instant.since(self.leading.returned)),
             since_return: (self.leading.returned != Instant::default())
                 .then(|| self.now.instant.since(self.leading.returned)),
+            writer_needed_for: self.leading.writer_needed.map_or(Duration::ZERO, |since| self.now.instant.since(since)),
             unlinked_for: self.missing.unlinked_for(self.me, self.now.instant),
         }
     }
@@ -356,6 +368,9 @@ impl Replica {
         }
         let found = found.filter(|found| !self.replaces_its_broken_self(need, NodeId(found.1.key().0)));
         self.leading.searches.end(need, found.as_ref().map(|found| NodeId(found.1.key().0)), now);
+        if found.is_none() && need.role == Seeking::Instance && self.leading.writer_needed.is_some() {
+            self.leading.searches.hurry(need, now);
+        }
         // A reinstalled node may have no runner, or may not want the app back.
         let is_refused = found.is_none() && need.role == Seeking::Replica && self.rejoins(need).is_some();
         if is_refused && self.state.as_ref().is_some_and(State::keeps_data) {

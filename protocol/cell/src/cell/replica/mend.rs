@@ -70,6 +70,8 @@ pub(super) struct Seen<'a> {
     pub(super) calm_for: Duration,
     /// The time since a lost node of the cell last came back, if one has.
     pub(super) since_return: Option<Duration>,
+    /// How long an app with volumes has needed a new writer.
+    pub(super) writer_needed_for: Duration,
     /// How long this node has had no link to each of the others.
     pub(super) unlinked_for: BTreeMap<NodeId, Duration>,
 }

@@ -11,7 +11,9 @@ use crate::cell::{InstanceState, Need, State};
 
 /// After nobody was found, the next search waits so long.
 const SEEK_AGAIN: Duration = Duration::from_secs(10);
-/// And so long after somebody was, who has not come or has failed.
+/// A voter that refused to become the writer may only have learnt of the failure later than the leader.
+const WRITER_AGAIN: Duration = Duration::from_secs(1);
+/// The wait after a node was found that has not come or has failed.
 const FOUND_AGAIN: Duration = Duration::from_secs(5);
 /// A search that was not answered at all is asked for again after so long.
 const SEEK_LOST: Duration = Duration::from_secs(30);
@@ -56,6 +58,11 @@ impl Searches {
         if *need == Need::instance() {
             self.newcomer = found;
         }
+    }
+
+    /// Shortens the wait after a search for a writer has failed.
+    pub(super) fn hurry(&mut self, need: &Need, now: Instant) {
+        self.sought.insert(need.clone(), now + WRITER_AGAIN);
     }
 
     /// Once a newcomer has its lease, and is not `lost`, the next may be sought: so an app grows by round trips.

@@ -16,7 +16,7 @@ use crate::cell::{
 const SILENT_MAX: Duration = Duration::from_secs(8);
 /// The same, counted from when the leader was elected or the cell woke.
 const UNSEEN_MAX: Duration = Duration::from_secs(5);
-/// Each voter in turn is asked for this many seconds.
+/// Each voter in turn is asked for this many seconds, beginning with the successor.
 const TURN_SECONDS: u64 = 3;
 /// After an outage links return one by one. Once another node is back, the writer has this long to follow.
 const RETURN_MAX: Duration = Duration::from_secs(15);
@@ -40,8 +40,9 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>) -> Option<Step> {
     if !is_needed(state, seen) {
         return lease.filter(|lease| !seen.lives(lease)).map(|_| Step::StayAwake);
     }
-    let voters = candidates(copies, lease);
-    let turn = usize::try_from(seen.led_for.as_secs() / TURN_SECONDS).ok()?;
+    let (mut voters, successor) = (candidates(copies, lease), state.successor());
+    voters.sort_by_key(|voter| Some(voter.node) != successor);
+    let turn = usize::try_from(seen.writer_needed_for.as_secs() / TURN_SECONDS).ok()?;
     let voter = voters[turn.checked_rem(voters.len())?];
     Some(Step::Seek(Need::beside(voter.jurisdiction, voter.node)))
 }

@@ -30,6 +30,7 @@ mod deletion;
 mod volumes;
 mod data_reports;
 mod objections;
+mod successor;
 mod authority;
 mod roles;
 mod billing;
@@ -474,7 +475,7 @@ impl State {
     #[must_use]
     pub fn description(&self) -> Description {
         let current = self.releases.current();
-        Description {
+        let description = Description {
             cell: self.cell,
             tenant: self.tenant,
             app: current.release.app.clone(),
@@ -502,8 +503,8 @@ impl State {
             authority: self.authority.clone(),
             proof: current.proof.clone(),
             scaling: self.scaling.clone(),
-        }
-        .with_integrity(&self.integrity())
+        };
+        self.with_instance_budget(description.with_integrity(&self.integrity()))
     }
 
     /// Which cell.

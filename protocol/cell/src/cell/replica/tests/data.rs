@@ -14,7 +14,8 @@ use bocage_membership::identity::Signed;
 use bocage_scheduling::placement::Volume;
 
 use self::Fact::{
-    Dead, Evicts, Hears, Is, Joins, Progress, Ready, Recovered, Rejoins, Returned, Unlinked, Wait, Wiped,
+    Dead, Evicts, Hears, Is, Joins, Needed, Progress, Promises, Ready, Recovered, Rejoins, Returned, Unlinked, Wait,
+    Wiped,
 };
 use crate::cell::{
     Base, CellGenesis, Command, Entry, Eviction, Evidence, HostAction, HostReport, Need, Outcome, Repair, Role, State,
@@ -33,6 +34,7 @@ use crate::cell::{
         RULES_MAX,
         fixture::{self, Host},
     },
+    successor::Promise,
 };
 
 /// The numbers are replicas, or seconds.
@@ -56,6 +58,10 @@ enum Fact {
     /// Some node has come back.
     Returned,
     Wait(u64),
+    /// It reserves room for the writer's failover.
+    Promises(u64),
+    /// The app has needed a writer for so long.
+    Needed(u64),
 }
 
 struct Cell {
@@ -65,6 +71,7 @@ struct Cell {
     down: BTreeMap<NodeId, Down>,
     wiped: BTreeSet<ReplicaId>,
     returned: Option<Timestamp>,
+    writer_needed_for: Duration,
 }
 
 fn host(replica: u64) -> Host {
@@ -82,8 +89,8 @@ impl Cell {
         founding.release.workload = Workload::containers(ContentHash([7; 32]), 1);
         founding.release.policy.set_volume(Volume { name: "data".into(), size_bytes: 1 << 30, snapshots: 0 });
         let state = State::found(&CellGenesis { rules: RULES_MAX, ..founding.genesis() }).unwrap();
-        let (unlinked, down, wiped, returned) = Default::default();
-        let mut cell = Self { now: state.time(), state, unlinked, down, wiped, returned };
+        let (unlinked, down, wiped, returned, writer_needed_for) = Default::default();
+        let mut cell = Self { now: state.time(), state, unlinked, down, wiped, returned, writer_needed_for };
         [1, 2, 3].map(|it| Is(it, Current)).iter().chain(facts).for_each(|fact| cell.learn(*fact));
         cell
     }
@@ -122,6 +129,11 @@ impl Cell {
                 self.down.insert(host(replica).node(), Down { since: Instant::default(), verdicts: Vec::new() });
             }
             Wiped(replica) => self.wiped.extend([ReplicaId(replica)]),
+            Promises(by) => {
+                let app = self.state.description();
+                self.act(by, Promise::action(Promise::wanted_by(&app), &app));
+            }
+            Needed(seconds) => self.writer_needed_for = Duration::from_secs(seconds),
             Returned => self.returned = Some(self.now),
             Wait(seconds) => self.now = self.now + Duration::from_secs(seconds),
         }
@@ -172,6 +184,7 @@ impl Cell {
             now: Instant::default() + led_for,
             stamp: self.now,
             led_for,
+            writer_needed_for: self.writer_needed_for,
             ..Seen::default()
         };
         decide(&self.state, &seen)
@@ -285,6 +298,11 @@ fn the_writer_moves_only_to_a_better_copy() {
         (&[Hears(1), Unlinked(1), Wait(9)], Some(2)),
         (&[Hears(3), Unlinked(1), Wait(59)], None),
         (&[Unlinked(1), Wait(12), Returned, Wait(14)], None),
+        // The successor is asked first, and then each in turn.
+        (&[Promises(3), Is(1, Failed)], Some(3)),
+        (&[Promises(3), Is(1, Failed), Needed(3)], Some(2)),
+        (&[Promises(3), Is(1, Failed), Needed(6)], Some(3)),
+        (&[Promises(3), Is(1, Failed), Is(3, Copying)], Some(2)),
         // The last resorts.
         (&[Is(1, Failed), Is(2, Full)], Some(3)),
         (&[Is(1, Failed), Is(2, Behind), Is(3, Full)], Some(3)),

@@ -1,0 +1,221 @@
+//! The room that a node keeps free for the failure of others: Ganeti's N+1 rule, over operators and sites.
+//!
+//! Only one operator or site is assumed to fail at a time, so a node keeps the largest of their sums and not the total.
+//! See `docs/design/reserves.md`.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use bocage_base::{
+    codec::{self, Blob},
+    id::{NodeId, OperatorId},
+    resources::{Jurisdiction, Price, Resources, Site},
+};
+use bocage_membership::record::Known;
+use minicbor::{Decode, Encode};
+
+use super::{Capabilities, Capacity, Offer};
+
+/// Failure domains in a published reserve. The smallest are left out, and the host's own check covers them.
+const PUBLISHED_DOMAINS_MAX: usize = 32;
+
+/// A fingerprint of an operator or a site.
+type Domain = u64;
+
+/// The failures that take a node down: that of its operator, and that of its site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Domains {
+    #[n(0)]
+    operator: u64,
+    /// Sites with the same name and jurisdiction are one site, whoever operates them.
+    #[n(1)]
+    site: u64,
+}
+
+/// What each failure would bring to a node. It never includes CPU, for which a failover does not wait.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Reserve {
+    /// The largest amount of each resource in `by_domain`.
+    #[n(0)]
+    total: Resources,
+    #[n(1)]
+    by_domain: BTreeMap<u64, Resources>,
+}
+
+/// An [`Offer`] with the reserve in a further field, which older nodes skip.
+#[derive(Encode, Decode)]
+struct OfferWithReserve {
+    #[n(0)]
+    node: NodeId,
+    #[n(1)]
+    total: Resources,
+    #[n(2)]
+    used: Resources,
+    #[n(3)]
+    price: Price,
+    #[n(4)]
+    capabilities: Option<Capabilities>,
+    /// Absent while it is empty.
+    #[n(5)]
+    reserve: Option<Reserve>,
+}
+
+impl Domains {
+    #[must_use]
+    pub fn new(operator: OperatorId, jurisdiction: Jurisdiction, site: &Site) -> Self {
+        let site = [jurisdiction.as_str().as_bytes(), site.0.as_bytes()].concat();
+        Self { operator: fingerprint("bocage operator domain", &operator.0), site: fingerprint("bocage site", &site) }
+    }
+
+    #[must_use]
+    pub fn of(node: &Capacity) -> Self {
+        Self::new(node.by.operator, node.by.standing.jurisdiction, &node.by.standing.site)
+    }
+
+    const fn both(self) -> [Domain; 2] {
+        [self.operator, self.site]
+    }
+}
+
+impl Reserve {
+    /// The room to keep free.
+    #[must_use]
+    pub const fn total(&self) -> Resources {
+        self.total
+    }
+
+    /// Counts work that comes here if a node in `domains` fails.
+    pub fn add(&mut self, domains: Domains, need: &Resources) {
+        for domain in domains.both() {
+            self.add_to(domain, need);
+        }
+    }
+
+    /// The total after [`Self::add`].
+    #[must_use]
+    pub fn total_with(&self, domains: Domains, need: &Resources) -> Resources {
+        let sums = domains.both().map(|domain| self.by_domain.get(&domain).copied().unwrap_or_default());
+        sums.iter().fold(self.total, |total, sum| larger(&total, &sum.plus(need)))
+    }
+
+    /// What [`Self::add`] would take from the room for new work.
+    #[must_use]
+    pub fn growth(&self, domains: Domains, need: &Resources) -> Resources {
+        self.total_with(domains, need).less(&self.total)
+    }
+
+    /// The work of both.
+    #[must_use]
+    pub fn merged(&self, other: &Self) -> Self {
+        let mut merged = self.clone();
+        for (domain, need) in &other.by_domain {
+            merged.add_to(*domain, need);
+        }
+        merged
+    }
+
+    fn add_to(&mut self, domain: Domain, need: &Resources) {
+        let sum = self.by_domain.entry(domain).or_default();
+        *sum = sum.plus(&without_cpu(need));
+        self.total = larger(&self.total, sum);
+    }
+
+    /// The reserve in an offer's record. It is empty for a node that keeps none.
+    #[must_use]
+    pub fn published_in(record: &Known) -> Self {
+        if !record.says::<Offer>().is_some_and(|offer| offer.supports(Capabilities::RESERVES)) {
+            return Self::default();
+        }
+        let offer = codec::decode::<OfferWithReserve>("offer", &record.body.content);
+        offer.ok().and_then(|offer| offer.reserve).unwrap_or_default()
+    }
+
+    /// The content of an offer's record.
+    #[must_use]
+    pub fn publish(&self, offer: &Offer) -> Blob {
+        let Offer { node, total, used, price, capabilities } = *offer;
+        let mut largest: Vec<_> = self.by_domain.iter().map(|(domain, sum)| (*domain, *sum)).collect();
+        largest.sort_by_key(|(_, sum)| Reverse((sum.memory_bytes, sum.disk_bytes)));
+        largest.truncate(PUBLISHED_DOMAINS_MAX);
+        let reserve =
+            (!largest.is_empty()).then(|| Self { total: self.total, by_domain: largest.into_iter().collect() });
+        codec::encode(&OfferWithReserve { node, total, used, price, capabilities, reserve })
+    }
+
+    /// The offer as new work finds it, with the reserve counted as used.
+    #[must_use]
+    pub fn deduct_from(&self, offer: &Offer) -> Offer {
+        Offer { used: offer.used.plus(&self.total), ..*offer }
+    }
+}
+
+#[must_use]
+pub const fn without_cpu(resources: &Resources) -> Resources {
+    Resources { cpu_millis: 0, ..*resources }
+}
+
+/// Of each reserved resource.
+fn larger(a: &Resources, b: &Resources) -> Resources {
+    Resources {
+        cpu_millis: 0,
+        memory_bytes: a.memory_bytes.max(b.memory_bytes),
+        disk_bytes: a.disk_bytes.max(b.disk_bytes),
+    }
+}
+
+fn fingerprint(kind: &str, name: &[u8]) -> Domain {
+    let hash = blake3::derive_key(kind, name);
+    u64::from_be_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_membership::record::{Kind, Scope, Subject};
+
+    use super::*;
+    use crate::capacity::fixture::{TestNode, law};
+
+    fn at(operator: u8, site: &str) -> Domains {
+        Domains::new(OperatorId([operator; 32]), law("FR"), &Site(site.into()))
+    }
+
+    fn need(memory_bytes: u64, disk_bytes: u64) -> Resources {
+        Resources { cpu_millis: 500, memory_bytes, disk_bytes }
+    }
+
+    #[test]
+    fn the_reserve_is_the_largest_sum_of_one_operator_or_site() {
+        let cases: [(&str, &[(Domains, Resources)], [u64; 2]); 5] = [
+            ("nothing", &[], [0, 0]),
+            ("independent failures share it", &[(at(1, "a"), need(4, 1)), (at(2, "b"), need(3, 1))], [4, 1]),
+            ("one operator, two sites", &[(at(1, "a"), need(4, 1)), (at(1, "b"), need(3, 1))], [7, 2]),
+            ("one site, two operators", &[(at(1, "a"), need(4, 1)), (at(2, "a"), need(3, 1))], [7, 2]),
+            ("each resource by itself", &[(at(1, "a"), need(4, 1)), (at(2, "b"), need(1, 9))], [4, 9]),
+        ];
+        for (name, apps, [memory_bytes, disk_bytes]) in cases {
+            let mut reserve = Reserve::default();
+            for (domains, need) in apps {
+                let expected = reserve.total().plus(&reserve.growth(*domains, need));
+                reserve.add(*domains, need);
+                assert_eq!(reserve.total(), expected, "{name}");
+            }
+            assert_eq!(reserve.total(), Resources { cpu_millis: 0, memory_bytes, disk_bytes }, "{name}");
+        }
+    }
+
+    #[test]
+    fn an_older_node_reads_the_same_offer_and_a_long_table_keeps_its_largest_rows() {
+        let mut node = TestNode::new("ada", "ada-1", "attic", "FR");
+        node.offer.capabilities = Some(Capabilities::RESERVES);
+        let mut reserve = Reserve::default();
+        assert_eq!(reserve.publish(&node.offer), codec::encode(&node.offer));
+        for number in 1..=100 {
+            reserve.add(at(number, &number.to_string()), &need(number.into(), 0));
+        }
+        let (scope, subject) = (Scope::Jurisdiction(law("FR")), Subject(node.id().0));
+        let record = node.record(Kind::OFFER, scope, subject, reserve.publish(&node.offer), 1);
+        let published = Reserve::published_in(&record);
+        assert_eq!(record.says::<Offer>(), Some(&node.offer));
+        assert_eq!((published.total(), published.by_domain.len()), (reserve.total(), PUBLISHED_DOMAINS_MAX));
+        assert_eq!(published.growth(at(99, "99"), &need(5, 0)).memory_bytes, 4);
+    }
+}

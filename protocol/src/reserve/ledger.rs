@@ -1,0 +1,140 @@
+//! What the apps on one node ask it to keep free.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use crate::{
+    capacity::{Capabilities, Terms},
+    cell::Description,
+    id::{CellId, NodeId, OperatorId},
+    internal::{Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, needs_successor},
+    resources::Resources,
+};
+
+/// A node's reserve follows from the descriptions of its own apps, and from nothing that another node claims.
+#[derive(Debug)]
+pub struct Ledger {
+    pub(super) me: NodeId,
+    shares: BTreeMap<CellId, Share>,
+    pub(super) apps: BTreeMap<CellId, App>,
+}
+
+/// This node's part of the room for an app's replacement replicas.
+///
+/// Only a node outside the app can take a replacement, and it does not know the app. So each voter keeps room for an
+/// equal part of the others' replicas. Over many apps, the survivors of a failure then have room for all that it took.
+#[derive(Debug, PartialEq)]
+struct Share {
+    others: Vec<(OperatorId, Domains)>,
+    part: Resources,
+}
+
+/// An app in which this node votes, and which needs a successor or still has records of one.
+#[derive(Debug)]
+pub(super) struct App {
+    pub(super) description: Arc<Description>,
+    pub(super) wanted: Option<Promise>,
+    pub(super) successor: Option<Successor>,
+    /// The record holds a promise of this node, in force or not.
+    pub(super) is_signed_here: bool,
+    price_limit: Option<InstanceBudget>,
+    /// This node's disk has failed or is full, or its hoster wants the app gone.
+    is_unfit: bool,
+}
+
+impl Ledger {
+    /// For a node with these apps.
+    #[must_use]
+    pub fn of<'a>(me: NodeId, apps: impl IntoIterator<Item = &'a Arc<Description>>) -> Self {
+        let mut ledger = Self { me, shares: BTreeMap::new(), apps: BTreeMap::new() };
+        for app in apps {
+            ledger.update(app.cell, Some(app));
+        }
+        ledger
+    }
+
+    /// Takes in an app's state, or with `None` its departure. Returns whether the ledger has or had anything of it.
+    pub(super) fn update(&mut self, cell: CellId, app: Option<&Arc<Description>>) -> bool {
+        let had_share = self.shares.remove(&cell).is_some();
+        let had_app = self.apps.remove(&cell).is_some();
+        let Some(app) = app.filter(|app| app.removed.is_none() && app.voters().any(|voter| voter == self.me)) else {
+            return had_share || had_app;
+        };
+        self.shares.extend(Share::of(self.me, app).map(|share| (cell, share)));
+        self.apps.extend(App::of(self.me, app).map(|app| (cell, app)));
+        had_share || had_app || self.shares.contains_key(&cell) || self.apps.contains_key(&cell)
+    }
+
+    /// The committed promises of this node.
+    pub fn promises(&self) -> impl Iterator<Item = (CellId, Promise)> {
+        let successors = self.apps.iter().filter_map(|(cell, app)| Some((*cell, app.successor?)));
+        successors.filter(|(_, successor)| successor.node == self.me).map(|(cell, successor)| (cell, successor.promise))
+    }
+
+    /// The promises, and the room for replacement replicas.
+    #[must_use]
+    pub fn reserve(&self) -> Reserve {
+        let mut reserve = Reserve::default();
+        for (_, promise) in self.promises() {
+            reserve.add(promise.domains, &promise.size);
+        }
+        let peers: BTreeSet<_> = self.shares.values().flat_map(|share| &share.others).map(|(peer, _)| peer).collect();
+        // Where all known operators vote in an app, no replica of it could be replaced.
+        for share in self.shares.values().filter(|share| peers.len() > share.others.len()) {
+            for (_, domains) in &share.others {
+                reserve.add(*domains, &share.part);
+            }
+        }
+        reserve
+    }
+}
+
+impl Share {
+    fn of(me: NodeId, app: &Description) -> Option<Self> {
+        if !app.has_bulk_data() && !needs_successor(&app.policy) {
+            return None;
+        }
+        let others = app.members.iter().filter(|member| member.votes && member.node != me);
+        let others: Vec<_> = others
+            .map(|member| (member.operator, Domains::new(member.operator, member.jurisdiction, &member.site)))
+            .collect();
+        let (replica, survivors) = (app.policy.replica, others.len() as u64);
+        let memory_bytes = replica.memory_bytes.checked_div(survivors)?;
+        let disk_bytes = replica.disk_bytes.checked_div(survivors)?;
+        Some(Self { others, part: Resources { cpu_millis: 0, memory_bytes, disk_bytes } })
+    }
+}
+
+impl App {
+    fn of(me: NodeId, app: &Arc<Description>) -> Option<Self> {
+        let is_signed_here = Promise::is_signed_by(app, me);
+        let was_stopped = app.policy.scale.max == 0 && Promise::has_been_wanted(app);
+        if !is_signed_here && !was_stopped && !Successor::is_needed_by(app) {
+            return None;
+        }
+        let replica = app.members.iter().rfind(|member| member.node == me)?.replica;
+        // A copy that only lags soon serves again, and the room could be sold meanwhile.
+        let is_broken = app.data().is_some_and(|data| data.of(replica).is_some_and(|copy| copy.state.is_broken()));
+        let eviction = app.hosting.as_ref().and_then(|hosting| hosting.evictions.get(&me));
+        let is_evicted = eviction.is_some_and(|eviction| eviction.replica == Some(replica));
+        Some(Self {
+            description: Arc::clone(app),
+            wanted: Promise::wanted_by(app),
+            successor: Successor::of(app),
+            is_signed_here,
+            price_limit: InstanceBudget::limit_of(app),
+            is_unfit: is_broken || is_evicted,
+        })
+    }
+
+    /// Why this node could not run the app, whatever room it has.
+    pub(super) fn obstacle(&self, terms: Option<&Terms>, capabilities: Capabilities) -> Option<Obstacle> {
+        let policy = &self.description.policy;
+        let Some(terms) = terms.filter(|_| !self.is_unfit && capabilities.contains(policy.instance_needs())) else {
+            return Some(Obstacle::Unavailable);
+        };
+        self.price_limit.filter(|limit| !limit.allows(&terms.price, &policy.instance)).map(|_| Obstacle::Price)
+    }
+}

@@ -1,0 +1,103 @@
+//! What a node gives up when an app stays without a successor, although another node has room.
+//!
+//! A standby's replica goes first, because the app does not notice that. Moving a writer restarts its app, so it comes
+//! later, and only if it lets more apps have a successor than before.
+
+use std::time::Duration;
+
+use super::{
+    ledger::{App, Ledger},
+    review::{Conditions, Recent, Stance, Verdict},
+};
+use crate::{
+    capacity::Capabilities,
+    cell::{Cause, Description, Objection, Placement},
+    id::{CellId, NodeId},
+    internal::{Domains, InstanceBudget, Obstacle},
+    resources::Resources,
+    shares::{MeshView, Reporter},
+};
+
+/// An app without a successor for this long gets another standby.
+pub(super) const REPLICA_AFTER: Duration = Duration::from_secs(30);
+/// After this long, a node that refuses it moves one of its own writers.
+const WRITER_AFTER: Duration = Duration::from_mins(3);
+
+/// The reason of every objection that restores a reserve. An objection's cause cannot say so.
+pub const FOR_RESERVES: &str = "it has too little room to keep the reserves for failovers";
+
+/// The moves that would help, best first.
+pub(super) fn moves(
+    ledger: &Ledger,
+    node: &Conditions<'_>,
+    verdict: &Verdict,
+    recent: impl Fn(CellId) -> Recent,
+    mesh: &MeshView,
+) -> Vec<(CellId, Objection)> {
+    let refused = |after: Duration| {
+        let is_refused = |cell: CellId| matches!(verdict.stance(cell), Stance::Refuses(_));
+        let apps = ledger.apps.iter().filter(|(cell, _)| is_refused(**cell) && recent(**cell).vacant_for >= after);
+        apps.map(|(_, app)| app).collect::<Vec<_>>()
+    };
+    let replicas = refused(REPLICA_AFTER).into_iter().filter_map(|app| {
+        let placement = replica_to_move(ledger.me, app, mesh)?;
+        Some((app.description.cell, placement))
+    });
+    let unreserved = refused(WRITER_AFTER);
+    let writers = ledger
+        .apps
+        .iter()
+        .filter(|_| !unreserved.is_empty())
+        .filter_map(|(cell, app)| Some((*cell, writer_to_move(ledger.me, app, node, verdict, &unreserved, mesh)?)));
+    let objection = |placement| Objection { placement, cause: Cause::Cap, reason: FOR_RESERVES.into() };
+    replicas.chain(writers).map(|(cell, placement)| (cell, objection(placement))).collect()
+}
+
+/// Only the newest standby leaves, so that the standbys do not all leave at once.
+fn replica_to_move(me: NodeId, app: &App, mesh: &MeshView) -> Option<Placement> {
+    let (writer, app) = (app.wanted?.writer, &app.description);
+    let newest = app.members.iter().rfind(|member| member.votes && member.node != writer)?;
+    let stay = || app.members.iter().filter(|member| member.votes && member.node != me);
+    let could_succeed = |node: &Reporter| {
+        !app.is_hosted_by(node.by.certificate.node)
+            && stay().all(|voter| voter.operator != node.by.operator)
+            && mesh.claims.objection(app.policy.requires.as_deref(), &node.by.standing).is_none()
+            && could_run(node, app, &app.policy.replica.plus(&app.policy.instance))
+    };
+    (newest.node == me && mesh.nodes.iter().any(could_succeed)).then_some(Placement::Replica(newest.replica))
+}
+
+/// The instance goes to its successor as new work, so that node keeps all its other promises.
+fn writer_to_move(
+    me: NodeId,
+    app: &App,
+    node: &Conditions<'_>,
+    verdict: &Verdict,
+    unreserved: &[&App],
+    mesh: &MeshView,
+) -> Option<Placement> {
+    let (successor, description) = (app.successor?, &app.description);
+    let lease = description.leases.iter().find(|lease| lease.node == me && successor.promise.writer == me)?;
+    let target = mesh.nodes.iter().find(|node| node.by.certificate.node == successor.node)?;
+    let room = node.room().plus(&successor.promise.size);
+    // This node then succeeds the app that it has given up.
+    let mut promised = verdict.promised.merged(&node.held);
+    let standing = &target.by.standing;
+    promised.add(Domains::new(standing.operator, standing.jurisdiction, &standing.site), &successor.promise.size);
+    let would_fit = |other: &&App| {
+        let total = other.wanted.map(|promise| promised.total_with(promise.domains, &promise.size));
+        other.obstacle(node.terms.as_ref(), node.capabilities).is_none()
+            && total.is_some_and(|total| Obstacle::of_room(&room, &total).is_none())
+    };
+    let helps = could_run(target, description, &description.policy.instance) && unreserved.iter().any(would_fit);
+    helps.then_some(Placement::Instance(lease.instance.number))
+}
+
+/// By its last report, in which its reserve counts as used.
+fn could_run(node: &Reporter, app: &Description, need: &Resources) -> bool {
+    let Some(offer) = node.offer.as_ref().filter(|_| !node.is_down) else { return false };
+    app.policy.is_home(node.by.standing.jurisdiction)
+        && offer.supports(app.policy.instance_needs() | Capabilities::RESERVES)
+        && offer.free().covers(need)
+        && InstanceBudget::limit_of(app).is_none_or(|limit| limit.allows(&offer.price, &app.policy.instance))
+}
