@@ -63,6 +63,11 @@ pub(crate) const NAMES: &[&str] = &[
     "volume_rollback_ms",
     "volume_degraded_ms",
     "volume_outage_max_ms",
+    "volume_down_ms",
+    "volume_without_room",
+    "volume_apps",
+    "volume_memory_booked",
+    "volume_reserved",
 ];
 
 /// The unit of a measure, which is the end of its name.

@@ -20,3 +20,4 @@ pub(crate) mod controllers;
 pub(crate) mod ports;
 pub(crate) mod rollouts;
 pub(crate) mod volumes;
+pub(crate) mod reserves;

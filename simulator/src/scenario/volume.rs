@@ -20,6 +20,14 @@ use super::{
 pub struct Volume {
     /// The data in the volume, which a new replica has to copy.
     pub size_mib: u64,
+    /// The instance's memory.
+    pub memory_mib: u64,
+    /// The instance's thousandths of a core.
+    pub cpu_millis: u64,
+    /// The mesh may refuse the app, which is then left out. A large `count` thus books the mesh.
+    pub optional: bool,
+    /// With `false` in any app, no node reserves room for failovers.
+    pub reserves: bool,
     /// The rate that the volume's copies share.
     pub link_mbit: u64,
     /// The rate of writes, which an absent replica has to catch up on.
@@ -108,6 +116,10 @@ impl Default for Volume {
     fn default() -> Self {
         Self {
             size_mib: 1_024,
+            memory_mib: 64,
+            cpu_millis: 100,
+            optional: false,
+            reserves: true,
             link_mbit: 100,
             write_kbit: 100,
             repair_delay_s: None,
@@ -131,12 +143,16 @@ impl Volume {
         }
         let volume = placement::Volume { name: "data".into(), size_bytes: self.size_bytes(), snapshots: 0 };
         release.policy.set_volume(volume);
+        release.policy.instance.memory_bytes = self.memory_mib << 20;
+        release.policy.instance.cpu_millis = self.cpu_millis;
     }
 
     /// The key that is wrong, and why.
     fn problem(&self, duration_s: u64) -> Option<(String, String)> {
         let numbers = [
             ("size_mib", Some(self.size_mib), 1, VOLUME_BYTES_MAX >> 20),
+            ("memory_mib", Some(self.memory_mib), 1, 1 << 20),
+            ("cpu_millis", Some(self.cpu_millis), 1, 1_000_000),
             ("link_mbit", Some(self.link_mbit), 1, MBIT_MAX),
             // Four replicas may have to catch up at once.
             ("write_kbit", Some(self.write_kbit), 1, self.link_mbit.saturating_mul(200)),

@@ -45,6 +45,9 @@ const DEPLOY_APART: u64 = 40 * MILLI;
 /// The last deploy comes so long after the first.
 const DEPLOYS_MAX: u64 = 20 * SECOND;
 
+/// The tenant of an optional app gives up after this many refusals.
+const REFUSALS_MAX: u32 = 3;
+
 /// A mesh that does not stand by then never will.
 const STANDS_WITHIN: u64 = 180 * SECOND;
 
@@ -71,6 +74,7 @@ pub(super) struct App {
     pub(super) cell: Option<CellId>,
     pub(super) host: String,
     asked: u32,
+    refusals: u32,
     began: u64,
     pub(super) recoveries: Recoveries,
     /// What each node with a replica said last, and when.
@@ -141,6 +145,7 @@ impl World {
             cell: None,
             host: String::new(),
             asked: 0,
+            refusals: 0,
             began: 0,
             described: BTreeMap::new(),
             recoveries: Recoveries::default(),
@@ -225,17 +230,23 @@ impl World {
                 self.add_clients(app);
                 self.share_later(app);
                 self.secret_later(app, SECRET_AFTER);
-                if self.apps.iter().all(|app| app.cell.is_some()) {
-                    self.stands();
-                }
             }
             Ok(other) => self.violated(Property::Founding, None, format!("a deploy was answered by {other:?}")),
             Err(refusal) => {
                 self.tally.count("deploys_refused");
                 self.tally.remark("deploy refused", &refusal.detail);
                 self.tally.refusal = Some(refusal.detail);
-                self.queue.push(at + 2 * SECOND, WORLD, Event::Beat(Beat::Deploy { app }));
+                let this = &mut self.apps[app as usize];
+                this.refusals += 1;
+                if this.is_left_out() {
+                    self.checks.convergence.spare(&this.name);
+                } else {
+                    self.queue.push(at + 2 * SECOND, WORLD, Event::Beat(Beat::Deploy { app }));
+                }
             }
+        }
+        if self.apps.iter().all(|app| app.cell.is_some() || app.is_left_out()) {
+            self.stands();
         }
     }
 
@@ -245,8 +256,12 @@ impl World {
             return;
         }
         self.stood = Some(self.at);
-        let missing: Vec<&str> =
-            self.apps.iter().filter(|app| app.cell.is_none()).map(|app| app.name.as_str()).collect();
+        let missing: Vec<&str> = self
+            .apps
+            .iter()
+            .filter(|app| app.cell.is_none() && !app.is_left_out())
+            .map(|app| app.name.as_str())
+            .collect();
         if !missing.is_empty() {
             let some = missing.iter().take(5).copied().collect::<Vec<_>>().join(", ");
             let why = self.tally.refusal.clone().unwrap_or_else(|| "no node answered".into());
@@ -287,6 +302,11 @@ impl App {
     /// What was heard of its cell last, and when.
     pub(super) fn newest(&self) -> Option<&(u64, Arc<Description>)> {
         self.described.values().max_by_key(|(_, description)| description.position())
+    }
+
+    /// Whether the mesh was allowed to refuse it, and has.
+    pub(super) fn is_left_out(&self) -> bool {
+        self.cell.is_none() && self.refusals >= REFUSALS_MAX && self.volume().is_some_and(|volume| volume.optional)
     }
 
     /// Where its tenant wants it now.

@@ -248,6 +248,7 @@ impl World {
             app.is_some_and(|app| self.may_move_from(app, node))
                 || self.sheds_excess(description, node)
                 || self.may_lose_volume(description.cell, node)
+                || self.makes_room(description.cell, node)
         };
         let steady = |node: NodeId| {
             let number = self.numbers.get(&node).copied().filter(|_| self.stood.is_some());

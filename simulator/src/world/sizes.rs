@@ -82,7 +82,8 @@ impl World {
         if home > min.max(1).max(desired) as usize && newest.rules >= RULES_OF_RETIREMENT && !self.loses_at_random() {
             return Some(format!("{home} instances serve at home, where {min} would do"));
         }
-        (there < wanted).then(|| format!("{there} of {wanted} instances serve at home"))
+        let lacks_room = app.cell.is_some_and(|cell| self.has_no_room_to_run(cell));
+        (there < wanted && !lacks_room).then(|| format!("{there} of {wanted} instances serve at home"))
     }
 
     fn left_running(&self, app: &App, honest: &[u32]) -> Option<String> {

@@ -43,6 +43,7 @@ mod coded;
 mod sleepers;
 mod validate;
 mod volumes;
+mod reserves;
 
 /// As that of the CLI: with the system's they take longer.
 #[global_allocator]

@@ -43,8 +43,9 @@ impl World {
         let mut admission = Admission::default();
         if !self.volumes.apps.is_empty() {
             let has_runner = self.runner_fault(node) != Some(DataState::Unavailable);
+            let reserves = Capabilities::RESERVES.when(self.volumes.apps.values().all(|volume| volume.spec.reserves));
             admission.capabilities =
-                Capabilities::COMPONENT | Capabilities::BLOBS | Capabilities::VOLUME.when(has_runner);
+                Capabilities::COMPONENT | Capabilities::BLOBS | Capabilities::VOLUME.when(has_runner) | reserves;
             let evicted = self.faults_at(node, VolumeFaultKind::Evict).filter_map(|it| self.apps[it.app as usize].cell);
             admission.evicted = evicted.map(|cell| (cell, "maintenance".into())).collect();
         }

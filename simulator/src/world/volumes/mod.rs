@@ -6,6 +6,7 @@ mod faults;
 mod recover;
 mod watch;
 mod truth;
+mod reserves;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,6 +39,11 @@ pub(super) struct Volumes {
     /// By node.
     told: BTreeMap<u32, daemon::Told>,
     is_ending: bool,
+    backing: crate::check::reserves::Backing,
+    /// The share of all memory that instances and replicas had when the faults began.
+    booked: Option<f64>,
+    /// When a node was last seen to give something up for the reserves.
+    made_room: Option<u64>,
 }
 
 /// All maps are by node.
@@ -58,6 +64,7 @@ pub(super) enum Step {
     Tick(u64),
     Fault { app: u32, fault: VolumeFault, is_declared: bool },
     Recover(recover::Attempt),
+    End,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,11 +100,15 @@ impl World {
     pub(super) fn volume_step(&mut self, step: Step) {
         match step {
             Step::Tick(number) => {
+                if number == 0 {
+                    self.note_booking();
+                }
                 self.tick_volumes(number.is_multiple_of(SECOND / TICK));
                 self.volumes_later(TICK, Step::Tick(number + 1));
             }
             Step::Fault { app, fault, is_declared } => self.volume_fault(app, fault, is_declared),
             Step::Recover(attempt) => self.survey_volume(attempt),
+            Step::End => self.end_between_moves(),
         }
     }
 
@@ -127,6 +138,7 @@ impl World {
         }
         if is_second {
             self.running().into_iter().for_each(|node| self.advertise(node));
+            self.watch_backing();
             self.end_once_settled();
         }
     }

@@ -2,7 +2,10 @@
 
 use bocage_protocol::io::{Input, InstanceChange};
 
-use crate::world::{InstanceTurn, SECOND, World};
+use crate::{
+    volume::TICK,
+    world::{Event, InstanceTurn, SECOND, World},
+};
 
 /// A start fails if the volume is not usable after this long.
 const CATCH_UP_MAX: u64 = 120 * SECOND;
@@ -16,7 +19,15 @@ pub(super) struct Pod {
 impl World {
     /// Returns whether the start has to wait for a volume.
     pub(in crate::world) fn awaits_volume(&mut self, node: u32, turn: &InstanceTurn) -> bool {
-        let Some(app) = self.volume_app(turn.id.cell).filter(|_| turn.release.is_some()) else { return false };
+        if turn.release.is_none() || self.volumes.apps.is_empty() {
+            return false;
+        }
+        // The start can overtake the reply that tells the world whose cell this is.
+        if self.stood.is_none() && !self.by_cell.contains_key(&turn.id.cell) {
+            self.queue.push(self.at + TICK, node, Event::Instance(Box::new(*turn)));
+            return true;
+        }
+        let Some(app) = self.volume_app(turn.id.cell) else { return false };
         if self.is_ordered(node, turn) {
             let pod = Pod { turn: *turn, waits_since: Some(self.at) };
             self.volume_mut(app).pods.insert(node, pod);

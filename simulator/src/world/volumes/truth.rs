@@ -1,5 +1,6 @@
 //! The real state of a volume's copies, which no node knows.
 
+use bocage_protocol::internal::Successor;
 use bocage_protocol::{
     cell::{Description, Member, data::DataState},
     id::CellId,
@@ -63,7 +64,11 @@ impl World {
         let cell = volume.newest.iter().map(|view| {
             let learners = self.numbered(view.members.iter().filter(|it| !it.votes).map(|it| it.node));
             let (voters, leases) = (self.numbered(view.voters()), self.numbered(view.leases.iter().map(|it| it.node)));
-            format!("epoch {}, voters {voters:?}, learners {learners:?}, lease {leases:?}", view.volume_epoch())
+            let successor = self.numbered(Successor::of(view).map(|it| it.node));
+            let epoch = view.volume_epoch();
+            format!(
+                "epoch {epoch}, voters {voters:?}, learners {learners:?}, lease {leases:?}, successor {successor:?}"
+            )
         });
         let copies = volume.group.replicas.iter().map(|(node, replica)| {
             let state = if self.runs(*node) { self.replica_report(app, *node).state.name() } else { "down" };

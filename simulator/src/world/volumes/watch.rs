@@ -7,7 +7,7 @@ use bocage_protocol::{cell::Description, id::CellId};
 use super::recover::Attempt;
 use crate::{
     Property,
-    check::volumes::Promises,
+    check::{reserves::Failover, volumes::Promises},
     measure::{Measures, ms, ratio},
     scenario::VolumeFaultKind,
     volume::TICK,
@@ -20,10 +20,15 @@ const RECOVER_AFTER: u64 = 90 * SECOND;
 const PAUSE_S_MAX: u64 = 12;
 /// Long enough for any consequence of a fault to show.
 const CALM: u64 = 30 * SECOND;
+/// What is left of a move once the cell has acted on its objection.
+const MOVE_MAX: u64 = 10 * SECOND;
 
 #[derive(Default)]
 pub(super) struct Watch {
     promises: Promises,
+    pub(super) failover: Failover,
+    /// Nodes that have asked to be replaced by one with room for a failover.
+    pub(super) makes_room: BTreeSet<u32>,
     /// The time, node and lease number of the last write.
     wrote: Option<(u64, u32, Option<u64>)>,
     /// Until then, nothing has happened that justifies another writer.
@@ -35,6 +40,8 @@ pub(super) struct Watch {
     writer_moves: u64,
     outage_max: u64,
     degraded: u64,
+    /// The time without writes, after the first.
+    down: u64,
 }
 
 impl World {
@@ -42,6 +49,7 @@ impl World {
         for node in wrote {
             self.watch_write(app, *node);
         }
+        self.watch_failover(app, !wrote.is_empty());
         let (at, Some(view)) = (self.at, self.volume(app).newest.clone()) else { return };
         let wiped =
             self.numbered(view.members.iter().filter(|it| it.votes && !self.holds_vote(&view, it)).map(|it| it.node));
@@ -53,7 +61,7 @@ impl World {
         let could_serve = self.network.is_whole()
             && self.network.is_calm()
             && healthy > view.voters().count() / 2
-            && self.serving_voters(app, &view).any(|node| self.is_willing(app, node));
+            && self.serving_voters(app, &view).any(|node| self.is_willing(app, node) && self.could_run_on(&view, node));
         let found = self.watch(app).promises.fails_over(at, could_serve);
         self.note_volume(app, Property::Availability, found);
 
@@ -62,6 +70,7 @@ impl World {
         let watch = self.watch(app);
         if let Some((last, ..)) = watch.wrote {
             watch.outage_max = watch.outage_max.max(at - last);
+            watch.down += if last == at { 0 } else { TICK };
             watch.degraded += if is_whole { 0 } else { TICK };
         }
         if !is_settled {
@@ -102,6 +111,7 @@ impl World {
     }
 
     pub(super) fn watch_cell(&mut self, app: u32, view: &Arc<Description>) {
+        self.watch_moves(app, view);
         let newest = &mut self.volume_mut(app).newest;
         if newest.as_ref().is_some_and(|it| it.position() > view.position()) {
             return;
@@ -140,13 +150,22 @@ impl World {
     /// `settle_s` has to allow for the slowest repair, so a run of volumes alone does not wait for all of it.
     pub(super) fn end_once_settled(&mut self) {
         let is_settled = |it: &super::Volume| self.healed.is_some_and(|at| self.at > at.max(it.watch.unsettled) + CALM);
-        if self.volumes.apps.values().filter(|it| is_settled(it)).count() == self.apps.len()
+        let deployed = self.apps.iter().filter(|app| !app.is_left_out()).count();
+        if self.volume_apps().into_iter().filter(|app| is_settled(self.volume(*app))).count() == deployed
             && (self.checks.convergence.agree() && !self.tally.clients_stopped)
             && !std::mem::replace(&mut self.volumes.is_ending, true)
         {
             self.queue.push(self.at, WORLD, Event::Beat(Beat::Stop));
-            self.queue.push(self.at + CALM, WORLD, Event::Beat(Beat::Over));
+            self.volumes_later(CALM, super::Step::End);
         }
+    }
+
+    /// Reserves are restored minutes after a fault. The last checks must not catch such a move half done.
+    pub(super) fn end_between_moves(&mut self) {
+        if self.volumes.made_room.is_some_and(|at| self.at < at + MOVE_MAX) {
+            return self.volumes_later(MOVE_MAX, super::Step::End);
+        }
+        self.queue.push(self.at, WORLD, Event::Beat(Beat::Over));
     }
 
     pub(in crate::world) fn end_volumes(&mut self) {
@@ -156,14 +175,29 @@ impl World {
                 self.tally.count("volumes_lost");
                 self.checks.convergence.spare(&self.apps[app as usize].name);
                 self.checks.convergence.excuse(&self.apps[app as usize].name);
+            } else if self.lacks_room(app) {
+                self.tally.count("volumes_without_room");
+                self.checks.convergence.spare(&self.apps[app as usize].name);
+                self.checks.convergence.excuse(&self.apps[app as usize].name);
             }
         }
+    }
+
+    /// Whether it has voters in service, and would fit on none of them.
+    fn lacks_room(&self, app: u32) -> bool {
+        let Some(view) = self.volume(app).newest.as_ref() else { return false };
+        let mut voters = self.serving_voters(app, view).peekable();
+        voters.peek().is_some() && !voters.any(|node| self.could_run_on(view, node))
+    }
+
+    pub(in crate::world) fn has_no_room_to_run(&self, cell: CellId) -> bool {
+        self.volume_app(cell).is_some_and(|app| self.lacks_room(app))
     }
 
     /// What the app still owes.
     fn unfinished(&self, app: u32) -> Option<&'static str> {
         let volume = self.volume(app);
-        let view = volume.newest.as_ref().filter(|_| !self.is_volume_lost(app))?;
+        let view = volume.newest.as_ref().filter(|_| !self.is_volume_lost(app) && !self.lacks_room(app))?;
         if volume.watch.wrote.is_none_or(|(at, ..)| self.at > at + SECOND) {
             return Some("it does not serve, although an intact copy exists");
         }
@@ -172,6 +206,8 @@ impl World {
         let wanted =
             if view.line > 1 { view.voters().count().max(3) } else { usize::MAX }.min(view.policy.voters as usize);
         let able = self.members().into_iter().filter(|node| self.runner_fault(*node).is_none()).filter(is_willing);
+        let has_copy = |node: u32| view.is_hosted_by(self.hosts[node as usize].id);
+        let able = able.filter(|node| has_copy(*node) || self.has_room(*node, &view.policy.replica));
         let places = able.map(|node| self.network.place(node)).filter(|it| view.policy.is_home(it.jurisdiction));
         let room = places.map(|it| it.operator).collect::<BTreeSet<_>>().len();
         let is_whole = self.serving_voters(app, view).filter(is_willing).count() == wanted;
@@ -186,11 +222,11 @@ impl World {
         })
     }
 
-    fn watch(&mut self, app: u32) -> &mut Watch {
+    pub(super) fn watch(&mut self, app: u32) -> &mut Watch {
         &mut self.volume_mut(app).watch
     }
 
-    fn note_volume(&mut self, app: u32, property: Property, found: Result<(), String>) {
+    pub(super) fn note_volume(&mut self, app: u32, property: Property, found: Result<(), String>) {
         let name = &self.apps[app as usize].name;
         let found = found.map_err(|what| format!("{name}: {what} ({})", self.explain_volume(app)));
         self.note(property, None, found);
@@ -205,6 +241,9 @@ impl World {
         measures.note("volume_writer_moves", mean(&|app| watch(app).writer_moves));
         measures.note("volume_rollback_ms", mean(&|app| watch(app).promises.lost_writes).map(|it| it * ms(TICK)));
         measures.note("volume_degraded_ms", mean(&|app| watch(app).degraded).map(|it| it * ms(1)));
+        measures.note("volume_down_ms", mean(&|app| watch(app).down).map(|it| it * ms(1)));
+        measures.note("volume_without_room", mean(&|app| self.lacks_room(app).into()));
+        self.measure_reserves(measures);
         measures.note("volume_outage_max_ms", apps.iter().map(|app| watch(*app).outage_max).max().map(ms));
     }
 }
