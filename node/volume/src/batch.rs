@@ -24,6 +24,7 @@ const ROW_BYTES_MAX: usize = PATH_BYTES_MAX + 256;
 /// All extended attributes of one file.
 pub(crate) const XATTR_BYTES_MAX: u64 = 128 << 10;
 pub(crate) const ROOT: u64 = 1;
+const KEY_WEIGHT: usize = 96;
 
 /// Inodes plus additional hard links in a volume of `size` bytes.
 pub(crate) fn files_max(size: u64) -> u64 {
@@ -105,7 +106,15 @@ impl Batch {
     /// Approximate bytes of memory, and more than the encoded size.
     pub(crate) fn weight(&self) -> usize {
         let data: usize = self.rows.values().flatten().chain(self.blocks.values()).map(|data| data.0.len()).sum();
-        data + 96 * (self.rows.len() + self.holes.len() + self.blocks.len())
+        data + KEY_WEIGHT * (self.rows.len() + self.holes.len() + self.blocks.len())
+    }
+
+    /// The most that it takes on a replica's disk: copies in the log and the history, rows, and whole slots.
+    pub(crate) fn footprint(&self) -> u64 {
+        let rows: usize = self.rows.values().flatten().map(|row| row.0.len()).sum();
+        let keys = self.rows.len() + self.holes.len() + self.blocks.len();
+        let slots = self.blocks.values().filter(|block| !block.0.is_empty()).count();
+        (2 * self.weight() + rows + KEY_WEIGHT * keys + slots * BLOCK_BYTES) as u64
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {

@@ -47,6 +47,9 @@ pub(crate) struct Overlay {
 struct State {
     open: Batch,
     open_weight: usize,
+    open_footprint: u64,
+    /// The largest footprint that the replicas have room for, if the stream is limited.
+    credit: Option<u64>,
     /// When to seal the open batch. `None` if it is unused.
     due: Option<Duration>,
     /// The batches after `committed`, with their weights.
@@ -65,7 +68,11 @@ impl State {
 
     fn next_seal(&self) -> Option<Duration> {
         let weight: usize = self.sealed.iter().map(|(_, weight)| weight).sum();
-        self.due.filter(|_| weight < SEALED_BYTES_MAX && self.sealed.len() < SEALED_BATCHES_MAX)
+        self.due.filter(|_| weight < SEALED_BYTES_MAX && self.sealed.len() < SEALED_BATCHES_MAX && !self.lacks_credit())
+    }
+
+    fn lacks_credit(&self) -> bool {
+        self.credit.is_some_and(|credit| credit < self.open_footprint)
     }
 }
 
@@ -92,6 +99,7 @@ impl Overlay {
         let mut state = self.changed.wait_while(lock(&self.state), is_full).unwrap_or_else(PoisonError::into_inner);
         self.check()?;
         state.open_weight += batch.weight();
+        state.open_footprint += batch.footprint();
         state.open.merge(batch);
         let due = if state.open_weight >= OPEN_BYTES_MAX {
             Duration::ZERO
@@ -203,6 +211,14 @@ impl Overlay {
         lock(&self.state).version = version;
     }
 
+    pub(crate) fn set_credit(&self, credit: u64) {
+        lock(&self.state).credit = Some(credit);
+    }
+
+    pub(crate) fn lacks_credit(&self) -> bool {
+        lock(&self.state).lacks_credit()
+    }
+
     pub(crate) fn next_seal(&self) -> Option<Duration> {
         lock(&self.state).next_seal()
     }
@@ -212,7 +228,7 @@ impl Overlay {
         let mut state = lock(&self.state);
         state.next_seal().filter(|due| *due <= now)?;
         let (batch, weight) = (std::mem::take(&mut state.open), std::mem::take(&mut state.open_weight));
-        state.due = None;
+        (state.due, state.open_footprint) = (None, 0);
         state.sealed.push_back((batch.clone(), weight));
         if weight >= OPEN_BYTES_MAX {
             self.changed.notify_all();

@@ -51,6 +51,11 @@ impl Space {
         lock(&self.claims).remove(&group);
     }
 
+    /// One group's part of `bytes`, if all groups write at once.
+    pub(crate) fn equal_share(&self, bytes: u64) -> u64 {
+        bytes / lock(&self.claims).len().max(1) as u64
+    }
+
     pub(crate) fn room(&self, group: GroupId) -> io::Result<Room> {
         let free = free_bytes(&self.directory)?;
         Ok(room(&lock(&self.claims), group, free))

@@ -11,11 +11,13 @@ use rustix::{
     io::Errno,
 };
 
-use crate::host::{free_bytes, open_file};
+use crate::host::open_file;
 
 const BALLAST_BYTES: u64 = 24 << 20;
-/// Enough for the batches in flight, in the log and in the store, and for a checkpoint.
+/// Enough for the largest batch, in the log and in the store, and for a checkpoint.
 const FREE_BYTES_MIN: u64 = 12 << 20;
+/// The part of it that is not offered to the writer.
+const CHECKPOINT_BYTES: u64 = 4 << 20;
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) struct Ballast {
@@ -24,8 +26,13 @@ pub(super) struct Ballast {
     retry_at: Duration,
 }
 
-pub(super) fn is_exhausted(directory: &Path) -> io::Result<bool> {
-    Ok(free_bytes(directory)? < FREE_BYTES_MIN)
+pub(super) const fn is_exhausted(free: u64) -> bool {
+    free < FREE_BYTES_MIN
+}
+
+/// The free space that writers may use.
+pub(super) const fn writable(free: u64) -> u64 {
+    free.saturating_sub(CHECKPOINT_BYTES)
 }
 
 impl Ballast {
@@ -36,7 +43,7 @@ impl Ballast {
 
     /// Gives it up or takes it again, as the free space requires. Returns whether the disk is full.
     pub(super) fn tick(&mut self, now: Duration, free: u64) -> io::Result<bool> {
-        if self.is_held && free < FREE_BYTES_MIN {
+        if self.is_held && is_exhausted(free) {
             self.release(now);
         } else if !self.is_held && now >= self.retry_at && free >= BALLAST_BYTES + 2 * FREE_BYTES_MIN {
             match self.allocate().inspect_err(|_| self.release(now)) {

@@ -93,8 +93,8 @@ impl Driver {
         }
         let (Some(running), now) = (&mut self.running, boot_time()) else { return Ok(()) };
         let ticks = now >= self.due;
+        running.is_full = self.ballast.tick(now, free_bytes(&self.home.directory)?)?;
         if ticks {
-            running.is_full = self.ballast.tick(now, free_bytes(&self.home.directory)?)?;
             running.claim_space(&self.home.me.plan)?;
             running.tick(now)?;
             self.fetch.take_if(|_| running.replica.is_current());
@@ -169,7 +169,7 @@ impl Driver {
         self.due = boot_time() + REOPEN_AFTER;
         let mut fault = Fault::of(&error);
         // Not every layer passes the kind of an error on.
-        if error.kind() == io::ErrorKind::Other && ballast::is_exhausted(&self.home.directory).unwrap_or(false) {
+        if error.kind() == io::ErrorKind::Other && free_bytes(&self.home.directory).is_ok_and(ballast::is_exhausted) {
             fault = Fault::of(&io::ErrorKind::StorageFull.into());
         }
         if fault.state == ReplicaState::Full {

@@ -92,6 +92,13 @@ impl Files {
             && (backlog > Some(0) || (now >= self.save_at && (backlog.is_some() || applied > self.saved))))
     }
 
+    /// Frees all that the last checkpoint has made unnecessary, even the log that a lagging member needs.
+    pub(super) fn reclaim(&mut self) -> io::Result<()> {
+        while self.wal.compact(self.saved, 0, 0)? {}
+        self.store.trim();
+        Ok(())
+    }
+
     pub(super) fn tend_history(&mut self, control: &Control, window_ms: u64, bytes: u64) {
         if self.history.tick(&self.store, control, Bounds { window_ms, bytes, saved: self.saved }) {
             self.save_at = Duration::ZERO;

@@ -13,13 +13,13 @@ use crate::{
     Epoch, Error, Node, ReplicaStatus, Result, Status,
     batch::Key,
     codec::{Sum, decode},
-    host::{boot_time, random_id, unix_ms},
+    host::{boot_time, free_bytes, random_id, unix_ms},
     links::Packet,
     overlay::Overlay,
     replica::{
         Event, Replica,
         command::Action,
-        message::{Position, Shortage},
+        message::{Position, Room, Shortage},
     },
     store::{Store, View},
 };
@@ -101,6 +101,9 @@ impl Running {
 
     pub(super) fn tick(&mut self, now: Duration) -> io::Result<()> {
         self.replica.tick(now);
+        if self.sessions.values().any(|session| session.overlay.lacks_credit()) {
+            self.replica.ask_for_room();
+        }
         for (id, _) in self.requests.extract_if(.., |_, reply| reply.is_closed()) {
             self.replica.cancel(id);
         }
@@ -116,9 +119,18 @@ impl Running {
         Ok(())
     }
 
-    /// Stops the writer before it uses up the space that deletions need.
+    /// Announces this replica's room, and stops the writer before it uses up the space that deletions need.
     fn heed_shortage(&mut self) -> io::Result<()> {
-        let is_exhausted = self.is_full && ballast::is_exhausted(&self.group.directory)?;
+        let mut free = free_bytes(&self.group.directory)?;
+        if self.is_full && ballast::is_exhausted(free) && self.store().backlog().is_some() {
+            // The log and the overwritten blocks may be all that is in the way.
+            self.save_now()?;
+            self.replica.disk_mut().reclaim()?;
+            free = free_bytes(&self.group.directory)?;
+        }
+        let bytes = self.group.space.equal_share(ballast::writable(free));
+        self.replica.room = Some(Room { applied: self.replica.control().applied, bytes });
+        let is_exhausted = self.is_full && ballast::is_exhausted(free);
         self.replica.shortage = self.is_full.then_some(if is_exhausted { Shortage::Exhausted } else { Shortage::Full });
         let shortage = self.replica.write_shortage();
         if std::mem::replace(&mut self.shortage, shortage) != shortage {
@@ -184,6 +196,10 @@ impl Running {
 
     fn seal(&mut self, due_by: Duration) {
         for (stream, session) in &self.sessions {
+            // A stage is cancelled instead, by the replica that lacks the room.
+            if self.writer.as_ref().is_some_and(|writer| writer.stream == *stream) {
+                session.overlay.set_credit(self.replica.write_credit());
+            }
             if let Some((sequence, batch)) = session.overlay.seal(due_by) {
                 self.replica.write(*stream, sequence, batch);
             }

@@ -169,9 +169,9 @@ pub fn fuzz_seeds() -> Vec<Vec<u8>> {
     .collect()
 }
 
-const NODES: [Node; 3] = [Node([0; 32]), Node([1; 32]), Node([2; 32])];
+pub(super) const NODES: [Node; 3] = [Node([0; 32]), Node([1; 32]), Node([2; 32])];
 
-fn founder(index: usize) -> Replica<Memory> {
+pub(super) fn founder(index: usize) -> Replica<Memory> {
     let volumes = [("data".into(), 1 << 20)].into();
     let plan = Plan { founders: NODES.into(), voters: NODES.into(), volumes, ..Plan::default() };
     let (me, empty) = (Identity::new(NODES[index], plan, true, 0), Control::default());

@@ -42,6 +42,19 @@ pub(crate) struct Envelope {
     /// The sender's term, and the time since it last supported a leader of an earlier one.
     #[n(6)]
     pub silence: Option<(u64, Duration)>,
+    #[n(7)]
+    pub room: Option<Room>,
+}
+
+/// What a replica's disk can still take.
+#[derive(Clone, Copy, Debug, Encode, Decode)]
+pub(crate) struct Room {
+    /// The index that it had applied when it measured.
+    #[n(0)]
+    pub applied: u64,
+    /// For the entries after that.
+    #[n(1)]
+    pub bytes: u64,
 }
 
 /// Of space on a replica's disk. Greater is worse.

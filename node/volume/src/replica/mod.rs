@@ -14,6 +14,7 @@ mod proposals;
 mod writer;
 mod silence;
 mod progress;
+mod room;
 mod membership;
 mod joining;
 pub(crate) mod integrity;
@@ -45,7 +46,7 @@ use self::{
     command::Plan,
     control::{Control, Lease},
     disk::{Applied, CHANGE, Disk, Log},
-    message::{Body, Envelope, Position, RaftMessage, Report, Shortage},
+    message::{Body, Envelope, Position, RaftMessage, Report, Room, Shortage},
     proposals::{Outbox, Request},
     silence::Support,
     standing::Standing,
@@ -131,6 +132,7 @@ struct Peer {
     position: Option<Position>,
     supports: u64,
     shortage: Option<Shortage>,
+    room: Option<Room>,
     /// See [`Replica::last_support`].
     supported: Option<(u64, Duration)>,
 }
@@ -142,6 +144,9 @@ pub(crate) struct Replica<D: Disk> {
     supports: u64,
     /// The driver sets it, and peers learn it from each message.
     pub shortage: Option<Shortage>,
+    /// The driver sets it, and peers learn it from each message.
+    pub room: Option<Room>,
+    ledger: room::Ledger,
     /// Unix milliseconds. The driver sets it. It stamps entries, and dates orders and snapshots.
     pub wall_clock: fn() -> u64,
     /// The trees that have been in the trash for long enough. The driver sets it.
@@ -245,6 +250,8 @@ impl<D: Disk> Replica<D> {
             dismissals: BTreeSet::new(),
             quorate_at: now,
             shortage: None,
+            room: None,
+            ledger: room::Ledger::default(),
             wall_clock: || 0,
             leading_since: None,
             lagging: BTreeMap::new(),
@@ -332,7 +339,7 @@ impl<D: Disk> Replica<D> {
     /// `sender` is authenticated. Whether it belongs to the group is checked here.
     pub(crate) fn receive(&mut self, now: Duration, sender: Node, envelope: Envelope) {
         self.now = now;
-        let Envelope { recovery, lineage, from, body, supports, shortage, silence } = envelope;
+        let Envelope { recovery, lineage, from, body, supports, shortage, silence, room } = envelope;
         let is_foreign = !self.is_dormant()
             && (lineage.is_some_and(|lineage| lineage != self.control.lineage)
                 || self.control.node_of(from).is_some_and(|node| node != sender));
@@ -348,7 +355,8 @@ impl<D: Disk> Replica<D> {
         let position = if let Body::Hello(position) = body { Some(position) } else { None };
         let supports = supports.unwrap_or(version::FIRST);
         let supported = silence.map(|(term, age)| (term, now.saturating_sub(age)));
-        let before = self.peers.insert(sender, Peer { id: from, heard: now, position, supports, shortage, supported });
+        let peer = Peer { id: from, heard: now, position, supports, shortage, room, supported };
+        let before = self.peers.insert(sender, peer);
         self.review |= before.is_none_or(|peer| peer.id != from);
         match body {
             Body::Raft(message, report) | Body::Raised(message, report) if message.to == self.me.id => {
@@ -493,6 +501,7 @@ impl<D: Disk> Replica<D> {
                     supports: Some(self.supports),
                     shortage: self.shortage,
                     silence,
+                    room: self.room,
                 },
             );
         }

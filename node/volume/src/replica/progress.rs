@@ -46,7 +46,7 @@ impl<D: Disk> Replica<D> {
         self.lagging.get(&id).map_or(Duration::ZERO, |lag| self.now.saturating_sub(lag.advanced))
     }
 
-    fn was_heard(&self, id: u64, within: Duration) -> bool {
+    pub(super) fn was_heard(&self, id: u64, within: Duration) -> bool {
         let peer = self.control.node_of(id).and_then(|node| self.peers.get(&node));
         id == self.me.id || peer.is_some_and(|peer| peer.id == id && self.now <= peer.heard + within)
     }

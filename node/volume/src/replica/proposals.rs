@@ -24,10 +24,22 @@ const RESEND_AFTER: Duration = Duration::from_secs(3);
 pub(super) struct Outbox {
     /// The stream has appeared in the replicated state, so its absence there means that it is fenced.
     opened: bool,
-    pending: VecDeque<(u64, Bytes)>,
+    pending: VecDeque<Pending>,
     /// How many of `pending` are on their way to the current leader's log.
     sent: usize,
     progressed: Duration,
+}
+
+struct Pending {
+    sequence: u64,
+    command: Bytes,
+    footprint: u64,
+}
+
+impl Outbox {
+    pub(super) fn footprint(&self) -> u64 {
+        self.pending.iter().map(|batch| batch.footprint).sum()
+    }
 }
 
 pub(super) struct Request {
@@ -42,7 +54,9 @@ impl<D: Disk> Replica<D> {
     /// Queues a stream's next batch. Sequence numbers count from 1.
     pub(crate) fn write(&mut self, stream: u64, sequence: u64, batch: Batch) {
         let Some(outbox) = self.outboxes.get_mut(&stream) else { return };
-        outbox.pending.push_back((sequence, encode(&Command::Write { stream, sequence, batch })));
+        let footprint = batch.footprint();
+        let command = encode(&Command::Write { stream, sequence, batch });
+        outbox.pending.push_back(Pending { sequence, command, footprint });
         #[cfg(test)]
         if super::simulation::Bug::EarlyAcknowledgement.is_planted() {
             self.events.push(Event::Committed { stream, sequence });
@@ -106,9 +120,10 @@ impl<D: Disk> Replica<D> {
                 return !outbox.opened;
             };
             outbox.opened = true;
-            let done = outbox.pending.partition_point(|batch| batch.0 <= sequence);
+            let done = outbox.pending.partition_point(|batch| batch.sequence <= sequence);
             if done > 0 {
-                outbox.pending.drain(..done);
+                let footprint = outbox.pending.drain(..done).map(|batch| batch.footprint).sum();
+                self.ledger.record(self.control.applied, footprint);
                 (outbox.sent, outbox.progressed) = (outbox.sent.saturating_sub(done), self.now);
                 self.events.push(Event::Committed { stream, sequence });
             }
@@ -128,7 +143,7 @@ impl<D: Disk> Replica<D> {
             if outbox.sent == 0 || is_lost(outbox.progressed) {
                 (outbox.sent, outbox.progressed) = (0, now);
             }
-            while outbox.pending.get(outbox.sent).is_some_and(|batch| self.propose(batch.1.clone())) {
+            while outbox.pending.get(outbox.sent).is_some_and(|batch| self.propose(batch.command.clone())) {
                 outbox.sent += 1;
             }
         }

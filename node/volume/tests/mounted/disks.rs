@@ -1,5 +1,5 @@
 //! Disks that are small, full, read-only or gone.
-use std::{fs, io::ErrorKind, path::PathBuf};
+use std::{fs, io::ErrorKind, os::unix::fs::FileExt, path::PathBuf};
 
 use bocage_volume::{Desired, Epoch, Error, GroupId, ReplicaState};
 use nix::mount::{MntFlags, umount2};
@@ -183,8 +183,13 @@ mod slow {
         let mut cluster = Cluster::new(3, 1024 * MIB);
         let _disks = [1, 2].map(|index| Disk::new(&mut cluster, index, 160));
         let (_writer, data) = cluster.attach(0, 1);
-        assert!((0..100).any(|seed| write_synced(data.join(seed.to_string()), &noise(seed, 4 * MIB)).is_err()));
-        let (_writer, data) = cluster.attach(0, 1);
+        let contents = noise(1, 4 * MIB);
+        let refusal = (0..100).find_map(|name| write_synced(data.join(name.to_string()), &contents).err());
+        assert_eq!(refusal.unwrap().kind(), ErrorKind::StorageFull);
+        // Overwriting takes more than the ballast has freed, unless the followers reclaim it in time.
+        let file = fs::File::options().write(true).open(data.join("0")).unwrap();
+        (0..16).for_each(|_| file.write_all_at(&contents, 0).unwrap());
+        drop(file);
         shell(&data, "rm *; sync .");
         until(|| (1..3).any(|index| cluster.condition(index).free_bytes > 100 * MIB));
     }
