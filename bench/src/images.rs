@@ -5,9 +5,10 @@ use anyhow::Context as _;
 
 use crate::process::output;
 
-const SOURCES: [(&str, &str); 2] = [
+const SOURCES: [(&str, &str); 3] = [
     ("build", include_str!("../../cli/tests/images/build")),
     ("postgres.sh", include_str!("../../cli/tests/images/postgres.sh")),
+    ("ledger.sh", include_str!("../../cli/tests/images/ledger.sh")),
 ];
 
 /// Builds an image below `home` unless it is there, and returns its `oci:` reference.

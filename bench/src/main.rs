@@ -34,6 +34,7 @@ mod instructions;
 mod growth;
 mod objects;
 mod overload;
+mod pilot;
 mod table;
 
 use std::{fmt::Display, path::PathBuf, process::ExitCode, time::Duration};
@@ -85,6 +86,10 @@ enum What {
         #[arg(long, default_value_t = 100, value_name = "N")]
         apps: usize,
     },
+    /// Kill nodes of a mesh that is booked with databases under writes, and time the failovers; needs root
+    BookedFire(pilot::fire::Options),
+    /// Run seeded deploys and faults on a booked mesh, and check the results against a model; needs root
+    Pilot(pilot::Options),
     /// One of three countries is cut off from the others: nine machines in network namespaces with emulated links
     Cut {
         /// It lasts so long
@@ -198,7 +203,13 @@ async fn main() -> anyhow::Result<ExitCode> {
     if let What::Growth(options) = &args.what {
         return growth::run(&bocage, options, args.json).await;
     }
+    if let What::Pilot(options) = &args.what {
+        return pilot::run(&bocage, options, args.json).await;
+    }
     let mut figures: Vec<Figure> = Vec::new();
+    if let What::BookedFire(options) = &args.what {
+        figures.extend(pilot::fire::measure(&bocage, options).await?);
+    }
     if let What::Instructions(options) = &args.what {
         figures.extend(instructions::measure(&bocage, options, runs).await?);
     }

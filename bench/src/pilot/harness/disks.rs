@@ -1,0 +1,96 @@
+//! File systems of their own for a node's volumes and buckets, so that they can be filled.
+//!
+//! They are mounted in a mount namespace of the calling thread. Their loop devices vanish with it.
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::Context as _;
+use nix::{
+    mount::{MntFlags, MsFlags, mount, umount2},
+    sched::{CloneFlags, unshare},
+    sys::statvfs::statvfs,
+};
+
+use super::cli::Cli;
+use crate::{demo::Node, process::output};
+
+/// The image is sparse.
+const DISK_BYTES: u64 = 4 << 30;
+const NONE: Option<&str> = None;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Disk {
+    Volumes,
+    Buckets,
+}
+
+/// Mount points, which are unmounted when this is dropped.
+#[derive(Default)]
+pub(super) struct Mounts(Vec<PathBuf>);
+
+pub(super) fn enter_mount_namespace() -> anyhow::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace, which needs root")?;
+    Ok(mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?)
+}
+
+impl Mounts {
+    /// Moves a directory of a stopped node to a new file system.
+    pub(super) fn add(&mut self, home: &Path, node: &Node, disk: Disk) -> anyhow::Result<()> {
+        let root = home.join(disk.root(node));
+        let image = root.with_extension("ext4");
+        fs::create_dir_all(&root)?;
+        File::create(&image)?.set_len(DISK_BYTES)?;
+        output(Command::new("mkfs.ext4").args(["-q", "-m0", "-N20000", "-Elazy_journal_init"]).arg(&image))?;
+        output(Command::new("mount").args(["-o", "loop,noinit_itable"]).arg(&image).arg(&root))?;
+        self.0.push(root.clone());
+
+        // The node sees only a subdirectory, and so neither the filler nor lost+found.
+        let data = root.join("data");
+        let directory = node.dir.join(disk.directory());
+        fs::create_dir_all(&directory)?;
+        output(Command::new("cp").arg("-aT").arg(&directory).arg(&data))?;
+        mount(Some(&data), &directory, NONE, MsFlags::MS_BIND, NONE)?;
+        self.0.push(directory);
+        Ok(())
+    }
+}
+
+impl Drop for Mounts {
+    fn drop(&mut self) {
+        for path in self.0.iter().rev() {
+            if let Err(error) = umount2(path, MntFlags::MNT_DETACH) {
+                eprintln!("cannot unmount {}: {error}", path.display());
+            }
+        }
+    }
+}
+
+impl Disk {
+    pub(crate) async fn fill(self, cli: &Cli, node: &Node, bytes_left: u64) -> anyhow::Result<()> {
+        let space = statvfs(&cli.home().join(self.root(node)))?;
+        let bytes = (space.blocks_available() * space.fragment_size()).saturating_sub(bytes_left);
+        cli.tool("fallocate", &["--length", &bytes.to_string(), &self.filler(node)]).await
+    }
+
+    pub(crate) async fn free(self, cli: &Cli, node: &Node) -> anyhow::Result<()> {
+        cli.tool("rm", &[&self.filler(node)]).await
+    }
+
+    fn filler(self, node: &Node) -> String {
+        format!("{}/filler", self.root(node))
+    }
+
+    fn root(self, node: &Node) -> String {
+        format!("disks/{}-{}", node.operator, self.directory().replace('/', "-"))
+    }
+
+    fn directory(self) -> &'static str {
+        match self {
+            Self::Volumes => "runner/volumes",
+            Self::Buckets => "buckets",
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! The pilot: a seeded sequence of what tenants and bad luck do to a booked mesh of real daemons, checked against a model.
+//!
+//! It uses only the CLI, HTTP and signals. Each step runs one of the `operations`, waits for the mesh to settle, and then
+//! runs the `checks`. The first step with a violation ends the run.
+mod session;
+mod model;
+mod operations;
+mod checks;
+mod plants;
+mod booking;
+mod settling;
+mod report;
+mod workload;
+mod harness;
+pub(crate) mod fire;
+
+use std::{
+    path::PathBuf,
+    process::ExitCode,
+    time::{Duration, Instant},
+};
+
+use anyhow::ensure;
+use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
+
+use self::{
+    booking::Offer,
+    checks::{Violation, hygiene::Usage},
+    harness::interrupts::until_interrupted,
+    operations::Deck,
+    plants::Plant,
+    report::Report,
+    session::{Session, Setup},
+    workload::{Kind, project::Images},
+};
+use crate::{demo::Bocage, random::Random};
+
+/// The demo's first seven nodes are at sites of their own, and a repair needs a fourth.
+const NODES: std::ops::RangeInclusive<u64> = 4..=7;
+
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub(crate) struct Options {
+    /// The first seed
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    seed: u64,
+    /// Run this many consecutive seeds, each on a new mesh
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: u64,
+    /// Start no step later than this after the mesh is booked
+    #[arg(long, default_value_t = 600, value_name = "N")]
+    seconds: u64,
+    /// Run exactly this many steps, however long they take
+    #[arg(long, value_name = "N", conflicts_with = "seconds")]
+    steps: Option<u64>,
+    /// Choose only from these operations [default: all]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',',
+        value_parser = PossibleValuesParser::new(operations::ALL.iter().map(|operation| operation.name())))]
+    operations: Vec<String>,
+    /// Cause this fault behind the model's back instead of running operations; the checks must report it
+    #[arg(long, value_name = "FAULT", conflicts_with_all = ["operations", "steps", "seconds"])]
+    plant: Option<Plant>,
+    /// Nodes, each with its own operator and site
+    #[arg(long, default_value_t = 5, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
+    nodes: usize,
+    /// Each node's offer of memory, which decides how many databases of 256 MiB fit
+    #[arg(long, default_value_t = 1024, value_name = "N")]
+    memory_mib: u64,
+    /// Each app's writer rests this long between writes
+    #[arg(long, default_value_t = 500, value_name = "N")]
+    write_interval_ms: u64,
+    /// Multiply the bounds on outages and latency by this, for a debug binary or a busy machine
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10))]
+    slack: u32,
+    /// Keep a failed run's logs in a new directory below this one [default: the temporary directory]
+    #[arg(long, value_name = "DIR")]
+    logs: Option<PathBuf>,
+}
+
+pub(crate) async fn run(bocage: &Bocage, options: &Options, json: bool) -> anyhow::Result<ExitCode> {
+    until_interrupted(async {
+        let images = Images::build(true)?;
+        let mut has_failed = false;
+        for seed in (options.seed..).take(options.seeds.try_into()?) {
+            let report = run_seed(bocage, &images, options, seed).await?;
+            println!("{}", if json { serde_json::to_string(&report)? } else { report.to_string() });
+            has_failed |= !report.violations.is_empty();
+        }
+        Ok(ExitCode::from(u8::from(has_failed)))
+    })
+    .await
+}
+
+async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64) -> anyhow::Result<Report> {
+    let setup = Setup {
+        nodes: options.nodes,
+        offer: Offer::of_memory(options.memory_mib),
+        own_disks: true,
+        write_interval: Duration::from_millis(options.write_interval_ms),
+        slack: options.slack,
+    };
+    let mut session = Session::start(bocage, images, setup).await?;
+    let mut steps = Vec::new();
+    let violations = run_steps(&mut session, options, seed, &mut steps).await.err().unwrap_or_default();
+    let logs = if violations.is_empty() {
+        None
+    } else {
+        Some(report::keep_logs(&session, options.logs.as_deref(), &format!("pilot-{seed}"), &violations).await?)
+    };
+    Ok(Report {
+        seed,
+        replay: options.replay(bocage, seed, steps.len()),
+        steps,
+        acknowledged_writes: session.model.acknowledged_writes(),
+        violations,
+        script: session.mesh.cli.journal.script(),
+        logs,
+    })
+}
+
+async fn run_steps(
+    session: &mut Session<'_>,
+    options: &Options,
+    seed: u64,
+    steps: &mut Vec<&'static str>,
+) -> Result<(), Vec<Violation>> {
+    session.step("Book the mesh", book).await?;
+    if let Some(plant) = options.plant {
+        return session.step("Plant a fault", async |session| plant.run(session).await).await;
+    }
+    let baseline = Usage::measure(session).await.map_err(|error| vec![Violation::from(error)])?;
+
+    let deadline = Instant::now() + Duration::from_secs(options.seconds);
+    let mut deck = Deck::new(seed, &options.operations);
+    for number in 1.. {
+        if options.steps.map_or(Instant::now() >= deadline, |steps| number > steps) {
+            break;
+        }
+        let Some(operation) = deck.deal(&session.model) else { break };
+        steps.push(operation.name());
+        // A step's choices do not depend on how many the earlier steps made.
+        let mut random = Random::stream(seed, number);
+        let title = format!("Step {number}: {}", operation.name());
+        session.step(&title, async |session| operation.run(session, &mut random).await).await?;
+    }
+
+    if session.model.dead.is_some() {
+        session.step("Return the dead node", operations::return_node::revive).await?;
+    }
+    let verify = async |session: &mut Session<'_>| {
+        checks::durability::check_everything(session).await;
+        checks::hygiene::check_growth(session, &baseline).await
+    };
+    session.step("Verify all data", verify).await
+}
+
+async fn book(session: &mut Session<'_>) -> anyhow::Result<()> {
+    for kind in [Kind::Bucket, Kind::Site, Kind::Postgres] {
+        ensure!(booking::add_app(session, kind).await?, "an empty mesh has no room for an app of kind {kind:?}");
+    }
+    booking::fill(session).await?;
+    ensure!(session.model.of_kind(Kind::Sqlite).next().is_some(), "no SQLite database fits: raise --memory-mib");
+    checks::availability::require_reserves(session).await
+}
+
+impl Options {
+    fn replay(&self, bocage: &Bocage, seed: u64, steps: usize) -> String {
+        let Self { nodes, memory_mib, write_interval_ms, slack, .. } = self;
+        let choice = match self.plant {
+            Some(plant) => format!("--plant {plant}"),
+            None if self.operations.is_empty() => format!("--steps {steps}"),
+            None => format!("--steps {steps} --operations {}", self.operations.join(",")),
+        };
+        format!(
+            "bocage-bench --bocage {} pilot --seed {seed} {choice} --nodes {nodes} --memory-mib {memory_mib} \
+             --write-interval-ms {write_interval_ms} --slack {slack}",
+            bocage.path().display()
+        )
+    }
+}

@@ -1,0 +1,101 @@
+//! What can happen in a step, one file each. To add an operation, implement [`Operation`] and list it in [`ALL`].
+mod deploy;
+mod redeploy;
+mod delete;
+mod kill_deploy;
+pub(super) mod kill_node;
+mod await_repair;
+pub(super) mod return_node;
+mod service_fault;
+mod fill_followers;
+mod fill_bucket;
+mod noisy_neighbour;
+pub(super) mod failure;
+
+use async_trait::async_trait;
+
+use super::{model::Model, session::Session};
+use crate::random::Random;
+
+pub(super) const ALL: &[&dyn Operation] = &[
+    &deploy::Deploy,
+    &redeploy::Redeploy,
+    &delete::Delete,
+    &kill_deploy::KillDeploy,
+    &kill_node::KillNode,
+    &await_repair::AwaitRepair,
+    &return_node::ReturnNode,
+    &service_fault::FREEZE_RUNNER,
+    &service_fault::FREEZE_VOLUMES,
+    &service_fault::KILL_VOLUMES,
+    &fill_followers::FillFollowers,
+    &fill_bucket::FillBucket,
+    &noisy_neighbour::NoisyNeighbour,
+];
+
+#[async_trait(?Send)]
+pub(super) trait Operation {
+    fn name(&self) -> &'static str;
+
+    /// The precondition.
+    fn applies(&self, model: &Model) -> bool;
+
+    /// Acts on the mesh, changes the model to match, and allows the outages that it may cause.
+    async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()>;
+}
+
+/// Deals operations in a seeded order, each once before any comes again, so that a short run has many kinds.
+pub(super) struct Deck {
+    operations: Vec<&'static dyn Operation>,
+    cards: Vec<&'static dyn Operation>,
+    random: Random,
+}
+
+impl Deck {
+    /// No names means all operations.
+    pub(super) fn new(seed: u64, names: &[String]) -> Self {
+        let is_chosen = |operation: &&dyn Operation| names.is_empty() || names.iter().any(|it| it == operation.name());
+        Self {
+            operations: ALL.iter().copied().filter(is_chosen).collect(),
+            cards: Vec::new(),
+            random: Random::new(seed),
+        }
+    }
+
+    /// The first card that applies, from a new deck if there is none. `None` if no operation applies.
+    pub(super) fn deal(&mut self, model: &Model) -> Option<&'static dyn Operation> {
+        if !self.cards.iter().any(|card| card.applies(model)) {
+            let mut unshuffled = self.operations.clone();
+            self.cards = std::iter::from_fn(|| self.random.take(&mut unshuffled)).collect();
+        }
+        let position = self.cards.iter().position(|card| card.applies(model))?;
+        Some(self.cards.remove(position))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn deal(seed: u64, names: &[String], count: usize) -> Vec<&'static str> {
+        let mut deck = Deck::new(seed, names);
+        std::iter::from_fn(|| deck.deal(&Model::default())).map(Operation::name).take(count).collect()
+    }
+
+    #[test]
+    fn a_seed_repeats_its_order_and_deals_each_applicable_operation_once_per_deck() {
+        let applicable: BTreeSet<_> =
+            ALL.iter().filter(|operation| operation.applies(&Model::default())).map(|it| it.name()).collect();
+        assert!(!applicable.contains("return-node"));
+        assert_eq!(deal(1, &[], 30), deal(1, &[], 30));
+        assert_ne!(deal(1, &[], 30), deal(2, &[], 30));
+        assert_eq!(BTreeSet::from_iter(deal(1, &[], applicable.len())), applicable);
+    }
+
+    #[test]
+    fn a_deck_without_an_applicable_operation_deals_nothing() {
+        assert!(deal(1, &["return-node".to_owned()], 1).is_empty());
+    }
+}

@@ -1,0 +1,70 @@
+//! Faults that the model is not told about, to show that the checks find them on a real mesh.
+use std::{fmt, time::Duration};
+
+use anyhow::Context as _;
+use clap::ValueEnum;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::{
+    checks::availability::{Allowance, RESTART_MAX},
+    operations::{failure, kill_node},
+    session::Session,
+    settling::await_service,
+    workload::{Kind, LEDGER_PATH},
+};
+
+/// Long enough for several writes to be acknowledged, or for a changed offer to spread.
+const PLANT_DELAY: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Plant {
+    /// Roll a database's volume back to a snapshot
+    LostWrite,
+    /// Make a database answer every write with 404, which `status` takes for service
+    FalseHealthy,
+    /// Withdraw the other nodes' offers between the promise of a failover and the death of a node
+    MissingReserve,
+}
+
+impl Plant {
+    pub(super) async fn run(self, session: &mut Session<'_>) -> anyhow::Result<()> {
+        let name = session.model.of_kind(Kind::Sqlite).next().context("no database runs")?.name().to_owned();
+        match self {
+            Self::LostWrite => roll_back(session, &name).await,
+            Self::FalseHealthy => remove_handler(session, &name).await,
+            Self::MissingReserve => kill_without_room(session, &name).await,
+        }
+    }
+}
+
+async fn roll_back(session: &mut Session<'_>, name: &str) -> anyhow::Result<()> {
+    session.allow(name, Allowance::of(RESTART_MAX));
+    let tenant = session.model.app(name)?.tenant;
+    let snapshot = session.cli().tenant(tenant, &["volumes", "snapshot", name]).run().await?;
+    let id = serde_json::from_str::<Value>(&snapshot)?["id"].as_u64().context("the snapshot has no id")?;
+    sleep(PLANT_DELAY).await;
+    await_service(session).await;
+    session.cli().tenant(tenant, &["volumes", "restore", name, &id.to_string(), "--yes"]).run().await.map(drop)
+}
+
+async fn remove_handler(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
+    let remove = ["exec", name, "--user", "root", "--", "rm", &format!("/www{LEDGER_PATH}")];
+    session.cli().tenant(session.model.app(name)?.tenant, &remove).run().await.map(drop)
+}
+
+async fn kill_without_room(session: &mut Session<'_>, name: &str) -> anyhow::Result<()> {
+    let victim = failure::host_of(session, name).await?;
+    kill_node::expect(session, &victim).await?;
+    for node in session.mesh.nodes().iter().filter(|node| node.operator != victim.operator) {
+        session.cli().operator(node, &["offer", "set", "--nothing"]).run().await?;
+    }
+    sleep(PLANT_DELAY).await;
+    kill_node::kill(session, victim)
+}
+
+impl fmt::Display for Plant {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.to_possible_value().expect("no plant is hidden").get_name())
+    }
+}
