@@ -35,6 +35,8 @@ pub struct Guard {
     /// The daemon has left the app and knows it only from another node, so the replica approves nothing.
     #[n(5)]
     pub has_left: bool,
+    #[cbor(n(6), with = "minicbor::bytes")]
+    pub(crate) tenant: Option<[u8; 32]>,
 }
 
 impl Guard {
@@ -43,7 +45,15 @@ impl Guard {
     pub fn new(node: &Keypair) -> Self {
         let secret = blake3::derive_key("bocage volume deputy 1", &node.secret());
         let deputy = encode(&Signed::seal(node, &Deputy::new(Keypair::from_secret(&secret).public()))).into();
-        Self { secret, deputy, operators: Vec::new(), writers: Vec::new(), holders: Vec::new(), has_left: false }
+        Self {
+            secret,
+            deputy,
+            operators: Vec::new(),
+            writers: Vec::new(),
+            holders: Vec::new(),
+            has_left: false,
+            tenant: None,
+        }
     }
 
     pub(crate) fn keys(&self) -> Option<(Keypair, Signed<Deputy>)> {

@@ -13,6 +13,8 @@ mod client;
 mod calls;
 mod socket;
 mod links;
+mod pieces;
+mod fair;
 mod group;
 mod space;
 mod aside;
@@ -27,6 +29,8 @@ mod replay;
 mod archive;
 mod codec;
 mod host;
+#[doc(hidden)]
+pub mod internal;
 
 pub use attachment::Attachment;
 pub use client::{Client, Dials, Export};

@@ -3,6 +3,7 @@
 //! All groups share one message stream per peer and direction. It may lose messages, because the protocol resends.
 //! The receiver never waits for a group, and returns a byte now and then. A stream without such receipts, whether
 //! dead or idle, is closed, and the next message dials again. Each blob transfer has a stream of its own.
+//! An [`Outbox`] decides which message leaves next.
 use std::{
     collections::BTreeMap,
     io,
@@ -17,15 +18,18 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::UnixStream,
     runtime::Handle,
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
     time::{Instant, sleep, timeout},
 };
 
 use crate::{
     GroupId, Node,
     batch::Key,
-    codec::{self, Data, Sum, corrupt, decode, encode},
+    codec::{self, Data, Sum, decode, encode},
+    fair::{Class, Frame, Message, Outbox, Party},
     group::seeding,
+    host::boot_time,
+    pieces::{Joiner, PIECE_BYTES, Receipt},
     replica::{command::Content, message::Envelope},
     socket::{read_frame, write_frame},
 };
@@ -75,14 +79,12 @@ impl Budget {
     }
 }
 
-type Queued = (Vec<u8>, OwnedSemaphorePermit);
-
 pub(crate) struct Links {
     runtime: Handle,
     /// The daemon's connections that are waiting to become streams.
     parking: mpsc::Sender<UnixStream>,
     parked: tokio::sync::Mutex<mpsc::Receiver<UnixStream>>,
-    outgoing: Mutex<BTreeMap<Node, (mpsc::UnboundedSender<Queued>, Budget)>>,
+    outgoing: Mutex<BTreeMap<Node, (mpsc::UnboundedSender<Message>, Budget)>>,
     /// Dropping an entry ends that node's stream.
     incoming: Mutex<BTreeMap<Node, oneshot::Sender<()>>>,
 }
@@ -117,14 +119,17 @@ impl Links {
     }
 
     /// Never blocks. Drops the packet if the peer's queue is full.
-    pub(crate) fn send(self: &Arc<Self>, node: Node, group: GroupId, packet: &Packet) {
-        let mut frame = group.0.to_vec();
-        minicbor::encode(packet, &mut frame).expect("encoding to memory cannot fail");
+    pub(crate) fn send(self: &Arc<Self>, node: Node, group: GroupId, party: Party, packet: &Packet) {
+        let class = match packet {
+            Packet::Replica(envelope) => envelope.body.class(),
+            Packet::Want(..) | Packet::Block(..) => Class::Other,
+        };
+        let packet = encode(packet);
         let mut outgoing = lock(&self.outgoing);
         let (queue, budget) = outgoing.entry(node).or_insert_with(|| {
-            let (links, (queue, frames)) = (self.clone(), mpsc::unbounded_channel());
+            let (links, (queue, messages)) = (self.clone(), mpsc::unbounded_channel());
             self.runtime.spawn(async move {
-                if let Err(error) = links.transmit(node, frames).await {
+                if let Err(error) = links.transmit(node, messages).await {
                     tracing::trace!(?node, %error, "a volume stream ended");
                 }
                 sleep(REDIAL_AFTER).await;
@@ -132,28 +137,46 @@ impl Links {
             });
             (queue, Budget::new())
         });
-        if let Some(permit) = budget.take(&frame) {
-            let _ = queue.send((frame, permit));
+        if let Some(permit) = budget.take(&packet) {
+            let _ = queue.send(Message { group, party, class, packet, permit });
         }
     }
 
-    async fn transmit(&self, node: Node, mut frames: mpsc::UnboundedReceiver<Queued>) -> io::Result<()> {
+    async fn transmit(&self, node: Node, mut messages: mpsc::UnboundedReceiver<Message>) -> io::Result<()> {
         let mut stream = self.dial(node, Purpose::Messages).await?;
         let (mut reader, mut writer) = stream.split();
-        let write = async {
-            while let Some((frame, _permit)) = frames.recv().await {
-                write_frame(&mut writer, &frame).await?;
+        let (outbox, changed) = (Mutex::new(Outbox::default()), Notify::new());
+        let queue = async {
+            while let Some(message) = messages.recv().await {
+                lock(&outbox).push(boot_time(), message);
+                changed.notify_one();
             }
             Ok(())
         };
         let watch = async {
+            let mut receipts = [0; 64];
+            while let count @ 1.. = timeout(SILENCE_MAX, reader.read(&mut receipts)).await?? {
+                receipts[..count].iter().for_each(|byte| lock(&outbox).receive(boot_time(), Receipt::from(*byte)));
+                changed.notify_one();
+            }
+            Ok(())
+        };
+        let write = async {
             loop {
-                timeout(SILENCE_MAX, reader.read_u8()).await??;
+                let next = lock(&outbox).pop(boot_time());
+                match &next {
+                    Some(Frame { head, body, .. }) => {
+                        writer.write_all_buf(&mut Buf::chain(&head[..], &body[..])).await?
+                    }
+                    None => changed.notified().await,
+                }
             }
         };
         tokio::select! {
-            result = write => result,
+            biased;
+            result = queue => result,
             result = watch => result,
+            result = write => result,
         }
     }
 
@@ -184,21 +207,28 @@ pub(crate) async fn read_purpose(stream: &mut UnixStream) -> io::Result<Purpose>
 }
 
 async fn drain(mut stream: UnixStream, deliver: impl Fn(GroupId, Bytes)) -> io::Result<()> {
-    let (mut buffer, mut receipt_due) = (BytesMut::new(), Instant::now());
+    let (mut buffer, mut joiner) = (BytesMut::new(), Joiner::default());
+    let (mut unacknowledged, mut receipt_due) = (0, Instant::now());
     loop {
-        buffer.reserve(32 << 10);
-        if timeout(2 * SILENCE_MAX, stream.read_buf(&mut buffer)).await?? == 0 {
-            return Ok(());
+        buffer.reserve(2 * PIECE_BYTES);
+        match timeout(2 * SILENCE_MAX, stream.read_buf(&mut buffer)).await?? {
+            0 => return Ok(()),
+            bytes => unacknowledged += bytes,
         }
-        // Part of a frame counts too, so that a slow link is not taken for a dead one.
-        if Instant::now() >= receipt_due && stream.try_write(&[0]).is_ok() {
+        let mut receipts = vec![Receipt::Piece as u8; unacknowledged / PIECE_BYTES];
+        unacknowledged %= PIECE_BYTES;
+        // Part of a piece counts too, so that a slow link is not taken for a dead one.
+        if Instant::now() >= receipt_due {
+            receipts.push(Receipt::Alive as u8);
             receipt_due = Instant::now() + RECEIPT_EVERY;
         }
+        timeout(SILENCE_MAX, stream.write_all(&receipts)).await??;
         while let Some((prefix, rest)) = buffer.split_first_chunk()
             && let Some(frame) = rest.get(..codec::frame_length(*prefix)?)
         {
-            let (group, packet) = frame.split_first_chunk().ok_or_else(|| corrupt("a message names no group"))?;
-            deliver(GroupId(*group), Bytes::copy_from_slice(packet));
+            if let Some((group, packet)) = joiner.take(frame)? {
+                deliver(group, packet);
+            }
             buffer.advance(prefix.len() + frame.len());
         }
     }

@@ -22,6 +22,7 @@ use crate::{
     attachment::{Target, Writer},
     calls,
     condition::Fault,
+    fair::Turns,
     fuse::mount,
     group::{Configured, Group, home::Home},
     host::{free_bytes, sync_directory, unix_seconds},
@@ -50,6 +51,7 @@ pub(crate) struct Shared {
     pub runtime: Handle,
     pub links: Arc<Links>,
     pub space: Arc<Space>,
+    pub turns: Arc<Turns>,
     pub notices: Notices,
     pub stop: CancellationToken,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
@@ -75,6 +77,7 @@ impl Service {
         let runtime = tokio::runtime::Builder::new_current_thread().thread_name("volume-job").enable_all().build()?;
         let shared = Arc::new(Shared {
             space: Arc::new(Space::new(directory.join("groups"))),
+            turns: Arc::default(),
             directory,
             runtime: runtime.handle().clone(),
             links: Arc::new(Links::new(runtime.handle().clone())),

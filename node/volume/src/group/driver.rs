@@ -15,6 +15,7 @@ use super::{
     ballast::{self, Ballast},
     home::Home,
     monitor::Monitor,
+    party_of,
     running::Running,
     salvage,
     seeding::Fetch,
@@ -223,9 +224,12 @@ impl Driver {
             return Ok(Configured::Done);
         }
         let saved = self.home.update(Identity { plan, guard, ..me });
+        let party = party_of(self.group.id, self.home.me.guard.as_ref());
+        *lock(&self.group.party) = party;
         if self.home.me.plan.recovery > me.plan.recovery {
             self.close();
         } else if let Some(running) = &mut self.running {
+            running.replica.disk_mut().share.party = party;
             running.replica.configure(self.home.me.plan.clone(), self.home.me.guard.clone());
         }
         self.publish();

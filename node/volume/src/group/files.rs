@@ -3,9 +3,11 @@ use std::{collections::BTreeMap, io, ops::RangeInclusive, path::Path, sync::Arc,
 
 use raft::eraftpb::{Entry, HardState};
 
+use super::Group;
 use crate::{
     GroupId,
     batch::{Batch, Key},
+    fair::Share,
     history::{Bounds, Recorder},
     host::boot_time,
     replica::{
@@ -22,6 +24,7 @@ const SCRUB_SOON: Duration = Duration::from_hours(1);
 
 pub(super) struct Files {
     group: GroupId,
+    pub share: Share,
     /// Two views of each new cut: one for its root, and one for its image.
     pub frozen: Vec<[View; 2]>,
     pub store: Arc<Store>,
@@ -43,16 +46,12 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn open(
-        group: GroupId,
-        directory: &Path,
-        repair: Repair,
-        uptime_ms: u64,
-    ) -> io::Result<(Self, Control)> {
+    pub(super) fn open(group: &Group, directory: &Path, repair: Repair, uptime_ms: u64) -> io::Result<(Self, Control)> {
         let (store, control) = Store::open(directory, repair)?;
         let now = boot_time();
         let files = Self {
-            group,
+            group: group.id,
+            share: group.share(),
             frozen: Vec::new(),
             store,
             wal: Wal::open(directory)?,
@@ -116,9 +115,11 @@ impl Files {
 
     /// Starts a checkpoint in the background.
     pub(super) fn save(&mut self, control: &Control) -> io::Result<()> {
+        let (share, bytes) = (self.share.clone(), self.store.unsaved_bytes());
         let (checkpoint, index) = (self.store.checkpoint(control), control.applied);
         let sync_history = self.history.sync();
         let save = move || {
+            let _turn = share.turn(bytes);
             sync_history();
             checkpoint().map(|()| index)
         };
@@ -164,6 +165,7 @@ impl Disk for Files {
     }
 
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
+        let _turn = self.share.turn(entries.iter().map(|entry| entry.data.len()).sum());
         self.wal.append(entries, state)
     }
 }

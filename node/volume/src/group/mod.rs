@@ -42,8 +42,9 @@ use tokio_util::sync::CancellationToken;
 use self::{driver::Driver, health::Health, home::Home, running::Running};
 use crate::{
     Condition, Epoch, Error, GroupId, Guard, Node, Result, Status,
+    fair::{Party, Share, Turns},
     host::{Scratch, boot_time, random_id, remove_directory},
-    links::{Budget, Links},
+    links::{Budget, Links, Packet},
     overlay::Overlay,
     replica::{
         command::{Action, Plan},
@@ -91,6 +92,9 @@ pub(crate) struct Group {
     vault: Mutex<Vault>,
     seeds: seeding::Seeds,
     space: Arc<Space>,
+    turns: Arc<Turns>,
+    /// Its tenant, once the daemon has named that.
+    party: Mutex<Party>,
     stop: CancellationToken,
     stopped: CancellationToken,
 }
@@ -148,6 +152,8 @@ impl Group {
             vault: Mutex::new(record::load(&home.directory, retained::VAULT).unwrap_or_default()),
             seeds: seeding::Seeds::default(),
             space: service.space.clone(),
+            turns: service.turns.clone(),
+            party: Mutex::new(party_of(id, home.me.guard.as_ref())),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),
         });
@@ -243,6 +249,18 @@ impl Group {
         self.with(|running| running.view()).await
     }
 
+    fn send(&self, to: Node, packet: &Packet) {
+        self.links.send(to, self.id, self.share().party, packet);
+    }
+
+    fn share(&self) -> Share {
+        Share { turns: self.turns.clone(), party: *lock(&self.party) }
+    }
+
+    fn share_of_copies(&self) -> Share {
+        Share { party: Party::Copies, ..self.share() }
+    }
+
     fn control(&self) -> Arc<Control> {
         self.control.borrow().clone()
     }
@@ -263,6 +281,10 @@ impl Group {
         }));
         result.await.map_err(|_| Error::stopped())?
     }
+}
+
+fn party_of(id: GroupId, guard: Option<&Guard>) -> Party {
+    Party::Tenant(guard.and_then(|guard| guard.tenant).unwrap_or(id.0))
 }
 
 impl From<bocage_blob::Error> for Error {

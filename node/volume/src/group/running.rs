@@ -69,7 +69,7 @@ impl Running {
             }));
         };
         let ageing = Ageing::load(&home.directory, boot_time());
-        let (files, control) = Files::open(group.id, &home.path(), Box::new(repair), ageing.uptime_ms())?;
+        let (files, control) = Files::open(&group, &home.path(), Box::new(repair), ageing.uptime_ms())?;
         let mut replica = Replica::open(home.me.clone(), files, control, boot_time())?;
         replica.wall_clock = unix_ms;
         replica.load_vault(lock(&group.vault).clone());
@@ -162,9 +162,7 @@ impl Running {
         let now = boot_time();
         self.seal(now);
         let group = &self.group;
-        let events = self
-            .replica
-            .advance(now, &mut |node, envelope| group.links.send(node, group.id, &Packet::Replica(envelope)))?;
+        let events = self.replica.advance(now, &mut |node, envelope| group.send(node, &Packet::Replica(envelope)))?;
         self.check_history_growth()?;
         self.save_vault();
         self.start_cuts(now);
@@ -215,7 +213,7 @@ impl Running {
             Ok(Packet::Replica(envelope)) => self.replica.receive(boot_time(), from, envelope),
             Ok(Packet::Want(key, sum)) if is_trusted => {
                 if let Some(data) = self.store().spare(key, sum)? {
-                    self.group.links.send(from, self.group.id, &Packet::Block(key, data));
+                    self.group.send(from, &Packet::Block(key, data));
                 }
             }
             Ok(Packet::Block(key, data)) if is_trusted && self.store().heal(key, &data.0)? => {
@@ -228,7 +226,7 @@ impl Running {
 
     fn ask_for_block(&self, key: Key, sum: Sum) {
         for node in self.replica.contacts() {
-            self.group.links.send(node, self.group.id, &Packet::Want(key, sum));
+            self.group.send(node, &Packet::Want(key, sum));
         }
     }
 

@@ -79,7 +79,7 @@ impl Group {
             let mut output = BufWriter::with_capacity(CHUNK_BYTES, output);
             image::write(&view, &mut output).and_then(|()| output.flush())
         })?;
-        writer.add(FILE, allowance.clone().meter(input, cancelled))?;
+        writer.add(FILE, self.share().pace(allowance.clone().meter(input, cancelled)))?;
         dump.join().map_err(|_| Error::stopped())??;
         let tree = writer.finish()?;
         allowance.check(0).map(|_| tree)
@@ -182,7 +182,7 @@ impl Group {
     pub(super) async fn install_image(self: &Arc<Self>, input: impl Read + Send + 'static) -> Result<()> {
         let (built, cancelled) = (self.scratch(), self.stop.child_token());
         let input = Allowance::urgent(self, "a copy of the volumes").meter(input, cancelled.clone());
-        let _wanted = cancelled.drop_guard();
+        let (input, _wanted) = (self.share_of_copies().pace(input), cancelled.drop_guard());
         let began = Instant::now();
         let unpack = try_blocking::<_, Error>(move || {
             let view = Image::open(input)?.unpack(&built.0, None)?;

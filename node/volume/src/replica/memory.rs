@@ -113,7 +113,7 @@ pub fn fuzz(bytes: &[u8]) {
     if let Ok(mut image) = Image::open(bytes) {
         while let Ok(Some(_)) = image.next_batch() {}
     }
-    let _ = (decode::<Vault>(bytes), decode::<Identity>(bytes));
+    let _ = (decode::<Vault>(bytes), decode::<Identity>(bytes), crate::pieces::Joiner::default().take(bytes));
     feed(founder(0), NODES[1], bytes);
     let (replica, peer) = sample::follower();
     feed(replica, peer, bytes);

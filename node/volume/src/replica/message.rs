@@ -17,6 +17,7 @@ use super::{
 use crate::{
     Epoch, Node,
     codec::{Data, FRAME_BYTES_MAX},
+    fair::Class,
 };
 
 pub(super) const ENTRY_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
@@ -101,6 +102,22 @@ pub(crate) enum Body {
     /// A build before version 4 drops it.
     #[n(7)]
     Note(#[n(0)] Box<Note>),
+}
+
+impl Body {
+    /// Raft tolerates any order, but resends appends that overtake each other.
+    pub(crate) fn class(&self) -> Class {
+        match self {
+            Self::Raft(message, _) | Self::Raised(message, _) => match MessageType::from_i32(message.kind) {
+                Some(MessageType::MsgAppend) => Class::Write,
+                Some(MessageType::MsgAppendResponse) => Class::Acknowledgement,
+                Some(MessageType::MsgSnapshot) => Class::Other,
+                _ => Class::Control,
+            },
+            Self::Propose(_) => Class::Write,
+            Self::Claim(_) | Self::Hello(_) | Self::Members(_) | Self::Removed { .. } | Self::Note(_) => Class::Other,
+        }
+    }
 }
 
 /// What replicas send each other directly, so that the leader cannot alter or withhold it.

@@ -199,6 +199,10 @@ impl Store {
         (rows > 0).then(|| (state.unsaved / CHECKPOINT_BYTES).max(rows / CHECKPOINT_ROWS))
     }
 
+    pub(crate) fn unsaved_bytes(&self) -> usize {
+        lock(&self.state).unsaved
+    }
+
     /// Freezes the current state, and returns the work that makes it durable. Batches can be applied meanwhile.
     pub(crate) fn checkpoint(self: &Arc<Self>, control: &Control) -> impl FnOnce() -> io::Result<()> + use<> {
         let state = &mut *lock(&self.state);

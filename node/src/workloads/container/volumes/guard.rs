@@ -29,6 +29,7 @@ impl Volumes {
     fn guard(&self, app: &Description) -> Guard {
         let (mut guard, plan, data) =
             (Guard::new(&self.host.apps.keys), app.volume_plan(), app.data().unwrap_or_default());
+        bocage_volume::internal::set_tenant(&mut guard, app.tenant.0);
         let desired =
             || app.members.iter().filter(|it| plan.voters.contains(&it.node) || plan.learners.contains(&it.node));
         guard.operators = desired().map(|it| (Node(it.node.0), it.operator.0)).collect();

@@ -13,6 +13,7 @@ use super::{ABANDON_AFTER, PIECE_BYTES, Request, window::Window};
 use crate::{
     Node, Result,
     codec::{corrupt, encode, small},
+    fair::{Share, Turn},
     group::Group,
     host::boot_time,
     socket::write_frame,
@@ -49,7 +50,7 @@ impl Group {
             // While entries commit, the other replicas can confirm only the image of a cut.
             view = self.cut(None).await?.view;
         }
-        let (mut seed, (task, streams)) = (Seed::start(view, bytes)?, mpsc::channel(1));
+        let (mut seed, (task, streams)) = (Seed::start(view, bytes, self.share_of_copies())?, mpsc::channel(1));
         lock(&self.seeds.0).insert(to, (request.copy, task));
         let mut control = self.control.subscribe();
         // The published state can be a moment older than the view.
@@ -74,10 +75,10 @@ struct Seed {
 
 impl Seed {
     /// The thread ends, and frees the view, once the seed is dropped.
-    fn start(view: View, bytes: u64) -> io::Result<Self> {
+    fn start(view: View, bytes: u64, share: Share) -> io::Result<Self> {
         let ((sender, pieces), applied) = (mpsc::channel(READ_AHEAD_PIECES), view.control.applied);
         std::thread::Builder::new().name("volume-seed".into()).spawn(move || {
-            let mut cutter = Cutter { sender, piece: Vec::new(), due: Duration::ZERO };
+            let mut cutter = Cutter { sender, piece: Vec::new(), due: Duration::ZERO, share, turn: None };
             let written = image::write(&view, &mut cutter).and_then(|()| cutter.flush()).and_then(|()| cutter.send());
             if let Err(error) = written
                 && !cutter.sender.is_closed()
@@ -140,13 +141,19 @@ struct Cutter {
     sender: mpsc::Sender<Vec<u8>>,
     piece: Vec<u8>,
     due: Duration,
+    share: Share,
+    /// For reading the next piece.
+    turn: Option<Turn>,
 }
 
 impl Cutter {
     fn send(&mut self) -> io::Result<()> {
+        self.turn = None;
         std::thread::sleep(self.due.saturating_sub(boot_time()));
         self.due = boot_time() + PIECE_EVERY;
-        self.sender.blocking_send(std::mem::take(&mut self.piece)).or(Err(io::ErrorKind::BrokenPipe.into()))
+        self.sender.blocking_send(std::mem::take(&mut self.piece)).or(Err(io::ErrorKind::BrokenPipe))?;
+        self.turn = self.share.turn(PIECE_BYTES);
+        Ok(())
     }
 }
 
