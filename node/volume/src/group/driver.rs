@@ -241,7 +241,7 @@ impl Driver {
         let (sources, as_blob) = (replica.sources(leader), replica.supported_by(leader) == version::FIRST);
         match self.fetch.as_ref().filter(|fetch| fetch.is_running()) {
             Some(fetch) => drop(fetch.sources.send_replace(sources)),
-            None => self.fetch = Some(Fetch::start(&self.group, &self.home.me, sources, as_blob)),
+            None => self.fetch = Some(Fetch::start(&self.group, &self.service.copies, &self.home.me, sources, as_blob)),
         }
     }
 

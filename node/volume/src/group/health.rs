@@ -1,6 +1,7 @@
 //! What the group's thread last published about its replica. Reading it never waits for that thread or for a disk.
 use std::{io, time::Duration};
 
+use super::seeding::WAIT_MAX;
 use crate::{
     Condition, GroupId, ReplicaState, Status, VolumeStatus, condition::Fault, host::boot_time,
     replica::control::Control, store::Store,
@@ -12,6 +13,9 @@ const STALL_MAX: Duration = Duration::from_secs(12);
 const OPEN_MAX: Duration = Duration::from_mins(1);
 /// What it knew about the leader is out of date after this long.
 const FRESH_FOR: Duration = Duration::from_secs(4);
+/// The wait in the node's queue is the first step of a copy, and less than one per cent of it. It gains a thousandth
+/// every five minutes, since a cell replaces a member that reports no progress for ten.
+const QUEUED_PERMILLE: u32 = 9;
 
 pub(super) struct Health {
     status: Status,
@@ -49,9 +53,19 @@ impl Health {
         (self.status, self.condition, self.published, self.is_opening) = (status, condition, boot_time(), false);
     }
 
+    pub(super) fn queued(&mut self, waited: Duration) {
+        let steps = (1..=QUEUED_PERMILLE).rfind(|step| waited >= WAIT_MAX * *step / QUEUED_PERMILLE);
+        self.copied_permille = self.copied_permille.max(steps.unwrap_or(0));
+    }
+
+    pub(super) fn best_permille(&self) -> u32 {
+        self.best_permille
+    }
+
     /// A fault lasts until an attempt gets clearly further than those that failed.
     pub(super) fn copied(&mut self, bytes: u64, total: u64) {
-        self.copied_permille = (bytes.saturating_mul(1000) / total.max(1)).min(999) as u32;
+        let permille = bytes.saturating_mul(u64::from(1000 - QUEUED_PERMILLE)) / total.max(1);
+        self.copied_permille = permille.saturating_add(QUEUED_PERMILLE.into()).min(999) as u32;
         if self.copy_fault.is_none() || self.copied_permille > self.best_permille + 10 {
             (self.copy_fault, self.best_permille) = (None, self.copied_permille);
         }
@@ -139,6 +153,20 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_queued_copy_reports_progress_every_five_minutes_and_more_once_it_runs() {
+        let mut health = Health::new(GroupId([0; 32]));
+        let mut reports = Vec::new();
+        for minutes in (0..=WAIT_MAX.as_secs() / 60).step_by(5) {
+            health.queued(Duration::from_mins(minutes));
+            reports.push(health.condition(health.published).copied_permille);
+        }
+        assert!(reports.iter().all(|permille| *permille < 10), "{reports:?}");
+        health.copied(2, 1000);
+        reports.push(health.condition(health.published).copied_permille);
+        assert!(reports.is_sorted_by(|earlier, later| earlier < later), "{reports:?}");
+    }
 
     #[test]
     fn a_silent_thread_is_first_behind_and_then_failed() {

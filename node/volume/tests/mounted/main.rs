@@ -11,6 +11,7 @@ mod replays;
 mod trash;
 mod disks;
 mod seeding;
+mod sharing;
 mod guarded;
 mod tamper;
 mod databases;

@@ -4,6 +4,7 @@
 //! The source answers a [`Request`] with a frame that holds the image's estimated length, or nothing to refuse. The
 //! image follows in pieces, the last of them empty, and the receiver acknowledges each with one byte. Both sides
 //! outlive the stream, so the next one continues at the first piece that did not arrive.
+mod queue;
 mod source;
 mod receiver;
 mod window;
@@ -12,7 +13,8 @@ use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 
-pub(super) use self::{receiver::Fetch, source::Seeds};
+pub(crate) use self::queue::Queue;
+pub(super) use self::{queue::WAIT_MAX, receiver::Fetch, source::Seeds};
 
 const PIECE_BYTES: usize = 64 << 10;
 /// Half of the flow-control window that all streams between two nodes share.

@@ -1,5 +1,5 @@
 //! The side that needs the data. It chooses a source, and stays with it across lost links.
-use std::{io, sync::Arc, time::Duration};
+use std::{cmp::Reverse, io, sync::Arc, time::Duration};
 
 use bocage_task::{lock, try_blocking};
 use tokio::{
@@ -10,7 +10,10 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{ABANDON_AFTER, Request, SILENCE_MAX, WINDOW_PIECES_MAX};
+use super::{
+    ABANDON_AFTER, Request, SILENCE_MAX, WINDOW_PIECES_MAX,
+    queue::{Need, Place, Queue},
+};
 use crate::{
     Error, Node, Result,
     codec::decode,
@@ -41,13 +44,27 @@ pub(crate) struct Fetch {
 
 impl Fetch {
     /// A source of version 1 can supply the image only `as_blob`.
-    pub(crate) fn start(group: &Arc<Group>, me: &Identity, nodes: Vec<Node>, as_blob: bool) -> Self {
-        let (recovery, member, (sources, named)) = (me.plan.recovery, me.id, watch::channel(nodes.clone()));
-        let (runtime, group) = (&group.runtime, group.clone());
+    pub(crate) fn start(
+        group: &Arc<Group>,
+        queue: &Arc<Queue>,
+        me: &Identity,
+        nodes: Vec<Node>,
+        as_blob: bool,
+    ) -> Self {
+        let (recovery, member, (sources, named)) = (me.plan.recovery, me.id, watch::channel(nodes));
+        let (runtime, group, queue) = (&group.runtime, group.clone(), queue.clone());
         let task = runtime.spawn(async move {
+            let need = |waited| {
+                let mut health = lock(&group.health);
+                health.queued(waited);
+                Need { current_copies: named.borrow().len(), copied_permille: Reverse(health.best_permille()) }
+            };
+            let mut place = Some(queue.wait(need).await);
+            let nodes = named.borrow().clone();
             for from in nodes {
                 let request = Request { copy: random_id(), recovery, member, received: 0 };
-                let download = Download { group: &group, from, request, bytes: 0, progressed: Instant::now() };
+                let download =
+                    Download { group: &group, place: &mut place, from, request, bytes: 0, progressed: Instant::now() };
                 let result = if as_blob { group.fetch_image(from).await } else { download.install(&named).await };
                 let Err(error) = result else { break };
                 let fault = match &error {
@@ -64,6 +81,7 @@ impl Fetch {
                     break;
                 }
             }
+            drop(place);
             sleep(REFETCH_AFTER).await;
         });
         Self { task: AbortOnDropHandle::new(task), sources }
@@ -76,6 +94,8 @@ impl Fetch {
 
 struct Download<'a> {
     group: &'a Arc<Group>,
+    /// Until the whole image has arrived.
+    place: &'a mut Option<Place>,
     from: Node,
     request: Request,
     bytes: u64,
@@ -87,6 +107,7 @@ impl Download<'_> {
         let (group, (sender, pieces)) = (self.group, mpsc::channel(BACKLOG_PIECES));
         let download = async {
             self.run(&sender, sources).await?;
+            *self.place = None;
             std::future::pending().await
         };
         tokio::select! {
@@ -153,6 +174,9 @@ impl Download<'_> {
                 }
                 (self.request.received, self.bytes) = (self.request.received + 1, self.bytes + length);
                 self.progressed = Instant::now();
+                if let Some(place) = self.place {
+                    place.received(length);
+                }
                 lock(&self.group.health).copied(self.bytes, total);
             }
             false
