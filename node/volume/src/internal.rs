@@ -5,3 +5,23 @@ use crate::Guard;
 pub fn set_tenant(guard: &mut Guard, tenant: [u8; 32]) {
     guard.tenant = Some(tenant);
 }
+
+#[cfg(test)]
+mod tests {
+    use bocage_membership::identity::Keypair;
+
+    use super::*;
+    use crate::codec::{decode, encode};
+
+    #[test]
+    fn a_guard_without_a_tenant_has_the_six_fields_of_the_last_release() {
+        let mut guard = Guard::new(&Keypair::from_secret(&[1; 32]));
+        let (stored, mut sent) = (encode(&guard), serde_json::to_value(&guard).unwrap());
+        assert_eq!(minicbor::Decoder::new(&stored).array().unwrap(), Some(6));
+        assert_eq!(decode::<Guard>(&stored).unwrap(), guard);
+        sent.as_object_mut().unwrap().remove("tenant").unwrap();
+        assert_eq!(serde_json::from_value::<Guard>(sent).unwrap(), guard);
+        set_tenant(&mut guard, [2; 32]);
+        assert_eq!(decode::<Guard>(&encode(&guard)).unwrap(), guard);
+    }
+}

@@ -39,7 +39,7 @@ const VERSION: u64 = 1;
 const RECEIPT_EVERY: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 const REDIAL_AFTER: Duration = Duration::from_millis(100);
-/// Queued for one peer, or for one group.
+/// Queued for one group. For one peer, it applies to small and to large messages.
 const QUEUE_BYTES_MAX: usize = 48 << 20;
 
 #[derive(Encode, Decode)]
@@ -79,12 +79,19 @@ impl Budget {
     }
 }
 
+struct Outgoing {
+    queue: mpsc::UnboundedSender<Message>,
+    /// Apart, so that a backlog of bulk data displaces no heartbeat or small commit.
+    small: Budget,
+    large: Budget,
+}
+
 pub(crate) struct Links {
     runtime: Handle,
     /// The daemon's connections that are waiting to become streams.
     parking: mpsc::Sender<UnixStream>,
     parked: tokio::sync::Mutex<mpsc::Receiver<UnixStream>>,
-    outgoing: Mutex<BTreeMap<Node, (mpsc::UnboundedSender<Message>, Budget)>>,
+    outgoing: Mutex<BTreeMap<Node, Outgoing>>,
     /// Dropping an entry ends that node's stream.
     incoming: Mutex<BTreeMap<Node, oneshot::Sender<()>>>,
 }
@@ -126,7 +133,7 @@ impl Links {
         };
         let packet = encode(packet);
         let mut outgoing = lock(&self.outgoing);
-        let (queue, budget) = outgoing.entry(node).or_insert_with(|| {
+        let Outgoing { queue, small, large } = outgoing.entry(node).or_insert_with(|| {
             let (links, (queue, messages)) = (self.clone(), mpsc::unbounded_channel());
             self.runtime.spawn(async move {
                 if let Err(error) = links.transmit(node, messages).await {
@@ -135,8 +142,9 @@ impl Links {
                 sleep(REDIAL_AFTER).await;
                 lock(&links.outgoing).remove(&node);
             });
-            (queue, Budget::new())
+            Outgoing { queue, small: Budget::new(), large: Budget::new() }
         });
+        let budget = if packet.len() > PIECE_BYTES { large } else { small };
         if let Some(permit) = budget.take(&packet) {
             let _ = queue.send(Message { group, party, class, packet, permit });
         }

@@ -15,7 +15,7 @@ pub(crate) const PIECE_BYTES: usize = 32 << 10;
 /// No CBOR item starts with these.
 const MORE: u8 = 0xfe;
 const LAST: u8 = 0xff;
-/// Of the messages that have arrived in part. The sender's whole queue is smaller, so more ends the stream.
+/// Of the messages that have arrived in part. The sender's queue for them is smaller, so more ends the stream.
 const UNJOINED_BYTES_MAX: usize = 64 << 20;
 
 /// The bytes that the receiver returns. An older sender takes each as a sign of life.

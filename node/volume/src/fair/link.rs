@@ -12,6 +12,8 @@ use crate::{
 
 /// Two groups compete for a link if both have written over it within this time.
 const COMPETE_FOR: Duration = Duration::from_mins(1);
+/// Of small messages between two turns. Further ones queue, or they could keep the window closed for ever.
+const OVERTAKE_BYTES_MAX: usize = 2 * PIECE_BYTES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
@@ -51,6 +53,8 @@ impl Frame {
 pub(crate) struct Outbox {
     express: VecDeque<Frame>,
     rounds: Rounds<Frame>,
+    /// The bytes that have passed `rounds` since it was last served.
+    overtaken: usize,
     window: Window,
     /// Whether the peer acknowledges and joins pieces. Its first receipt tells.
     takes_pieces: Option<bool>,
@@ -82,11 +86,13 @@ impl Outbox {
             }
             return;
         }
-        // A small commit need not wait for a receipt, unless so many do that they overfill the window.
-        let is_sparse =
-            packet.len() <= PIECE_BYTES && !self.rounds.has(party) && self.window.in_flight() < 2 * self.window.size();
+        // A small commit need not wait for a receipt.
+        let overtakes = packet.len() <= PIECE_BYTES && !self.rounds.has(party) && self.overtaken < OVERTAKE_BYTES_MAX;
         let frame = Frame { head: pieces::head_of_whole(group, packet.len()), body: packet, _permit: Some(permit) };
-        if is_sparse || matches!(class, Class::Control | Class::Acknowledgement) {
+        if matches!(class, Class::Control | Class::Acknowledgement) {
+            self.express.push_back(frame);
+        } else if overtakes {
+            self.overtaken += frame.len();
             self.express.push_back(frame);
         } else {
             self.rounds.push(party, frame.body.len(), frame);
@@ -96,7 +102,14 @@ impl Outbox {
     /// The frame to send now. After `None`, wait for a message or a receipt.
     pub(crate) fn pop(&mut self, now: Duration) -> Option<Frame> {
         let is_open = !self.is_limited(now) || self.window.in_flight() < self.window.size();
-        let frame = self.express.pop_front().or_else(|| if is_open { self.rounds.pop() } else { None })?;
+        let frame = match self.express.pop_front() {
+            Some(frame) => frame,
+            None if is_open => {
+                self.overtaken = 0;
+                self.rounds.pop()?
+            }
+            None => return None,
+        };
         if self.takes_pieces != Some(false) {
             self.window.sent(now, frame.len());
         }
@@ -166,6 +179,20 @@ mod tests {
         let lease = push(&mut outbox, 10, Class::Control, 100);
         let commit = push(&mut outbox, 20, Class::Write, 8 << 10);
         assert_eq!(send(&mut outbox, &mut joiner), [(10, lease), (20, commit)]);
+    }
+
+    #[test]
+    fn a_stream_of_small_commits_does_not_starve_a_large_one() {
+        let (mut outbox, mut joiner) = (outbox(Receipt::Alive), Joiner::default());
+        push(&mut outbox, 20, Class::Write, 100);
+        push(&mut outbox, 10, Class::Write, BULK_BYTES);
+        let has_arrived = (0..100).any(|_| {
+            push(&mut outbox, 20, Class::Write, PIECE_BYTES);
+            let arrived = send(&mut outbox, &mut joiner);
+            outbox.receive(NOW + Duration::from_millis(1), Receipt::Piece);
+            arrived.iter().any(|(group, _)| *group == 10)
+        });
+        assert!(has_arrived);
     }
 
     #[test]
