@@ -92,6 +92,11 @@ impl Holder {
         Ok(self.call(Call::ScratchUse).await?.1)
     }
 
+    /// The number of the device that holds the scratch space.
+    pub(crate) async fn scratch_device(&self) -> Result<u64> {
+        Ok(self.call(Call::ScratchDevice).await?.1)
+    }
+
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<(UnixStream, T, Vec<OwnedFd>)> {
         let exchange = async {
             let (stream, theirs) = pair()?;

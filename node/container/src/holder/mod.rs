@@ -65,6 +65,7 @@ enum Call {
     },
     Sockets,
     ScratchUse,
+    ScratchDevice,
     ListenOnLoopback {
         service: usize,
         port: u16,
@@ -155,6 +156,7 @@ fn answer(plan: &Plan, caller: &UnixStream) -> io::Result<()> {
         Call::Run { container, exec } => process::run(plan, container, exec.as_ref(), caller),
         Call::Listeners { service } => reply(caller, network::listeners(service).or_cannot("listen in the pod")),
         Call::ScratchUse => wire::send_blocking(caller, &Result::<_>::Ok(written::measure(plan)), &[]),
+        Call::ScratchDevice => wire::send_blocking(caller, &scratch::device().or_cannot("find the scratch space"), &[]),
         Call::ListenOnLoopback { service, port } => {
             reply(caller, network::listen_on_loopback(service, port).or_cannot("listen in the pod"))
         }

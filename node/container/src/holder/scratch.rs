@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{SeekFrom, XattrFlags, seek};
@@ -19,6 +19,10 @@ const BYTES_PER_INODE: u64 = 8 << 10;
 
 pub(super) fn path() -> PathBuf {
     staged("scratch")
+}
+
+pub(super) fn device() -> io::Result<u64> {
+    Ok(path().metadata()?.dev())
 }
 
 pub(super) fn mount(plan: &Plan) -> Result<()> {

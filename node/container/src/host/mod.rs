@@ -4,6 +4,7 @@ pub(crate) mod probe;
 pub(crate) mod privilege;
 pub(crate) mod directory;
 pub(crate) mod cgroup;
+pub(crate) mod queue;
 pub(crate) mod child;
 pub(crate) mod sys;
 

@@ -10,6 +10,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use tokio::process::Child;
 use tokio::sync::Semaphore;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
 use super::service::{KILL_TIMEOUT, Supervisor};
@@ -18,7 +19,8 @@ use crate::api::Context;
 use crate::holder::handle::Holder;
 use crate::holder::{Container, Plan, Volume};
 use crate::host::directory::remove_tree;
-use crate::host::privilege::IdRange;
+use crate::host::privilege::{IdRange, Mode};
+use crate::host::queue::ShortQueue;
 use crate::net::ingress::Ingress;
 use crate::net::lease::Lease;
 use crate::net::outbound;
@@ -35,6 +37,8 @@ struct Resources {
     ids: Option<IdRange>,
     volumes: Option<Arc<dyn Attached>>,
     holder: Option<Child>,
+    /// Applied in the background, so that it does not delay the start.
+    scratch_queue: Option<JoinHandle<Option<ShortQueue>>>,
 }
 
 /// Returns when nothing of the pod is left.
@@ -49,7 +53,7 @@ pub(crate) async fn run(runner: &Runner, pod: &Arc<Pod>, spec: PodSpec) {
     resources.release(pod).await;
     let (cgroups, prefix) = (runner.cgroups.clone(), pod.prefix.clone());
     let scratch = runner.directory.temporary().join(&prefix);
-    let removed = tokio::task::spawn_blocking(move || {
+    let removed = spawn_blocking(move || {
         cgroups.remove(&prefix);
         remove_tree(&scratch)
     });
@@ -113,6 +117,11 @@ async fn build(runner: &Runner, pod: &Arc<Pod>, spec: PodSpec, resources: &mut R
     resources.holder = Some(child);
     for (service, note) in holder.prepare(&plan).await? {
         pod.log.note(service, &note);
+    }
+    if runner.mode == Mode::Root {
+        let (device, pod) = (holder.scratch_device().await?, pod.name.clone());
+        let warn = move |error: &_| tracing::warn!(pod, %error, "cannot limit how much of the disk a pod takes");
+        resources.scratch_queue = Some(spawn_blocking(move || ShortQueue::apply(device).inspect_err(warn).ok()));
     }
     for (name, volume) in &plan.volumes {
         if let (Some(attached), true) = (&resources.volumes, volume.is_new) {
@@ -180,6 +189,10 @@ impl Resources {
         }
         if let Some(attached) = volumes {
             finish(pod, volumes, DETACH_TIMEOUT, async { attached.detach().await }).await;
+        }
+        if let Some(applying) = self.scratch_queue.take() {
+            let queue = applying.await;
+            let _ = spawn_blocking(|| drop(queue)).await;
         }
     }
 }

@@ -36,6 +36,9 @@ async fn greedy_services_hurt_only_themselves() {
     assert!(runner.sh("p", "echo $(($(stat -fc %b*%S /)))").await.parse::<u64>().unwrap() <= 8 << 20);
     assert_has(&runner.sh("p", "dd if=/dev/zero of=/big bs=1M count=16; rm /big").await, &["No space left"]);
     assert_has(&runner.sh("p", "for i in $(seq 2000); do : >/tmp/$i; done").await, &["No space left"]);
+    let device = runner.sh("p", "grep -om1 'loop[0-9]*' /proc/mounts").await;
+    let queue = format!("cd /sys/block/{device}/queue; echo $(cat nr_requests max_sectors_kb)");
+    eventually("the scratch space has a short queue", async || host(&queue).trim() == "4 64").await;
 
     let in_force = format!("[ $({}) = {} ]", limit("memory/memory.limit_in_bytes", "memory.max"), 32 << 20);
     let hog = format!("{in_force} && dd if=/dev/zero of=/dev/null bs=64M count=1");
