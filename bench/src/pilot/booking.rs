@@ -56,8 +56,12 @@ pub(super) async fn set_offers(mesh: &Mesh, offer: Offer) -> anyhow::Result<()> 
 
 /// Deploys `SQLite` databases until the mesh refuses every tenant.
 pub(super) async fn fill(session: &mut Session<'_>) -> anyhow::Result<()> {
-    while add_app(session, Kind::Sqlite).await? {}
-    session.cli().journal.comment(format!("the mesh is booked with {} apps", session.model.apps.len()));
+    let is_wanted = |session: &Session<'_>| {
+        let databases = session.model.apps.iter().filter(|app| app.project.kind == Kind::Sqlite).count();
+        session.setup.databases_max.is_none_or(|max| databases < max)
+    };
+    while is_wanted(session) && add_app(session, Kind::Sqlite).await? {}
+    session.cli().journal.comment(format!("the mesh runs {} apps", session.model.apps.len()));
     Ok(())
 }
 

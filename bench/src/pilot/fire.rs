@@ -81,6 +81,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options) -> anyhow::Resul
         let setup = Setup {
             nodes: options.nodes,
             offer: options.offer()?,
+            databases_max: None,
             own_disks: false,
             write_interval: Duration::from_millis(options.write_interval_ms),
             slack: 1,
@@ -91,7 +92,9 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options) -> anyhow::Resul
         let violations = burn(&mut session, victims, &mut results).await;
         let figures = figures(&session, options, results, &violations)?;
         if !figures.iter().all(Figure::is_kept) {
-            violations.iter().for_each(|violation| eprintln!("{violation}"));
+            for violation in &violations {
+                eprintln!("{violation}");
+            }
             let logs = keep_logs(&session, options.logs.as_deref(), "booked-fire", &violations).await?;
             eprintln!("Logs: {}", logs.display());
         }

@@ -65,6 +65,9 @@ pub(crate) struct Options {
     /// Each node's offer of memory, which decides how many databases of 256 MiB fit
     #[arg(long, default_value_t = 1024, value_name = "N")]
     memory_mib: u64,
+    /// Run at most this many `SQLite` databases, which leaves room to spare [default: as many as fit]
+    #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
+    databases: Option<usize>,
     /// Each app's writer rests this long between writes
     #[arg(long, default_value_t = 500, value_name = "N")]
     write_interval_ms: u64,
@@ -94,6 +97,7 @@ async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64
     let setup = Setup {
         nodes: options.nodes,
         offer: Offer::of_memory(options.memory_mib),
+        databases_max: options.databases,
         own_disks: true,
         write_interval: Duration::from_millis(options.write_interval_ms),
         slack: options.slack,
@@ -170,8 +174,9 @@ impl Options {
             None if self.operations.is_empty() => format!("--steps {steps}"),
             None => format!("--steps {steps} --operations {}", self.operations.join(",")),
         };
+        let databases = self.databases.map(|count| format!(" --databases {count}")).unwrap_or_default();
         format!(
-            "bocage-bench --bocage {} pilot --seed {seed} {choice} --nodes {nodes} --memory-mib {memory_mib} \
+            "bocage-bench --bocage {} pilot --seed {seed} {choice} --nodes {nodes} --memory-mib {memory_mib}{databases} \
              --write-interval-ms {write_interval_ms} --slack {slack}",
             bocage.path().display()
         )

@@ -28,6 +28,8 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(30);
 pub(super) struct Setup {
     pub(super) nodes: usize,
     pub(super) offer: Offer,
+    /// Booking stops at this many `SQLite` databases, even if more fit.
+    pub(super) databases_max: Option<usize>,
     pub(super) own_disks: bool,
     pub(super) write_interval: Duration,
     pub(super) slack: u32,

@@ -1,5 +1,8 @@
 //! Every acknowledged write is there, and nothing deleted returns.
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use futures::{StreamExt as _, future::join_all, stream};
 
@@ -40,6 +43,9 @@ pub(crate) async fn count_lost_writes(session: &Session<'_>) -> usize {
 }
 
 async fn check_rows(session: &mut Session<'_>, depth: Depth) {
+    let began = Instant::now();
+    let is_down =
+        |name: &str| session.model.app(name).is_ok_and(|app| !app.writer.record().history.has_served_since(began));
     let mut messages = Vec::new();
     for (app, difference) in read_all(session, depth).await {
         match difference {
@@ -47,6 +53,8 @@ async fn check_rows(session: &mut Session<'_>, depth: Depth) {
                 messages.extend((!lost.is_empty()).then(|| format!("{app} lost the acknowledged rows {lost:?}")));
                 messages.extend((!returned.is_empty()).then(|| format!("{app} has the deleted rows {returned:?}")));
             }
+            // The availability check has reported it.
+            Err(_) if is_down(&app) && !session.step.violations.is_empty() => {}
             Err(error) => messages.push(format!("{app} cannot be read: {error:#}")),
         }
     }
