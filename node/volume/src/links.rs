@@ -174,7 +174,7 @@ impl Links {
                 let next = lock(&outbox).pop(boot_time());
                 match &next {
                     Some(Frame { head, body, .. }) => {
-                        writer.write_all_buf(&mut Buf::chain(&head[..], &body[..])).await?
+                        writer.write_all_buf(&mut Buf::chain(&head[..], &body[..])).await?;
                     }
                     None => changed.notified().await,
                 }

@@ -97,7 +97,7 @@ mod tests {
     fn a_peer_cannot_fill_the_memory_with_pieces() {
         let accepted = |number: fn(u64) -> u64, bytes| {
             let mut joiner = Joiner::default();
-            (0..).take_while(|count| joiner.take(&piece(number(*count), bytes)).is_ok()).count() * bytes
+            (0..10_000).take_while(|count| joiner.take(&piece(number(*count), bytes)).is_ok()).count() * bytes
         };
         assert_eq!(accepted(|_| 1, PIECE_BYTES), FRAME_BYTES_MAX);
         assert_eq!(accepted(|count| count, PIECE_BYTES), UNJOINED_BYTES_MAX);

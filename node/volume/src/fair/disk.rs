@@ -141,12 +141,16 @@ mod tests {
             state.enter(party, BYTES);
         }
         assert_eq!(state.running.len(), 5);
-        first.into_iter().for_each(|ticket| state.leave(ticket));
+        for ticket in first {
+            state.leave(ticket);
+        }
         for _ in 0..6 {
             let running = state.running.clone();
             assert_eq!(running.len(), TURNS_MAX);
             assert_eq!(running.values().filter(|party| **party == GREEDY).count(), 1);
-            running.into_keys().for_each(|ticket| state.leave(ticket));
+            for ticket in running.into_keys() {
+                state.leave(ticket);
+            }
         }
     }
 

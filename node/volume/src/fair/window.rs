@@ -54,11 +54,12 @@ impl Window {
     pub(super) fn acknowledged(&mut self, now: Duration) {
         let Some(piece) = self.flight.pop_front() else { return };
         let took = now.saturating_sub(piece.sent);
-        // A piece with hardly any ahead of it also shows a route that has become longer.
-        let replaces = |(time, least)| took <= least || (piece.in_flight <= PIECES_MIN && now > time + MEMORY);
         let was_full = piece.in_flight >= self.size();
-        if self.round_trip.is_none_or(replaces) {
-            self.round_trip = Some((now, took));
+        let (measured, least) = self.round_trip.unwrap_or((now, took));
+        // A piece with hardly any ahead of it can show that the route has become longer. It may also have met a busy
+        // processor, so it at most doubles the estimate.
+        if took <= least || (piece.in_flight <= PIECES_MIN && now > measured + MEMORY) {
+            self.round_trip = Some((now, took.min(2 * least)));
         }
         let per_piece = took / u32::try_from(piece.in_flight).unwrap_or(u32::MAX);
         // A sender with little to send shows only that the link is at least this fast.

@@ -106,7 +106,9 @@ mod tests {
             let end = self.now + time;
             while self.now < end {
                 self.now += TICK;
-                live.iter().for_each(|index| self.replicas[*index].tick(self.now));
+                for index in live {
+                    self.replicas[*index].tick(self.now);
+                }
                 self.exchange(live);
             }
         }
@@ -170,7 +172,8 @@ mod tests {
     fn a_writer_that_is_held_back_continues_when_a_follower_announces_room() {
         let (mut group, all) = (Group::attached(), [0, 1, 2]);
         let announce = |group: &mut Group, batches| {
-            [1, 2].into_iter().for_each(|index| group.measure(index, Some(batches)));
+            group.measure(1, Some(batches));
+            group.measure(2, Some(batches));
             group.replicas[0].ask_for_room();
             group.exchange(&all);
         };
