@@ -65,9 +65,12 @@ pub(crate) struct Options {
     /// Each node's offer of memory, which decides how many databases of 256 MiB fit
     #[arg(long, default_value_t = 1024, value_name = "N")]
     memory_mib: u64,
-    /// Run at most this many `SQLite` databases, which leaves room to spare [default: as many as fit]
+    /// Run at most this many small databases, which leaves room to spare [default: as many as fit]
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     databases: Option<usize>,
+    /// Leave out the Postgres database, which takes most of the set-up's processor time
+    #[arg(long)]
+    no_postgres: bool,
     /// Each app's writer rests this long between writes
     #[arg(long, default_value_t = 500, value_name = "N")]
     write_interval_ms: u64,
@@ -81,7 +84,7 @@ pub(crate) struct Options {
 
 pub(crate) async fn run(bocage: &Bocage, options: &Options, json: bool) -> anyhow::Result<ExitCode> {
     until_interrupted(async {
-        let images = Images::build(true)?;
+        let images = Images::build(!options.no_postgres)?;
         let mut has_failed = false;
         for seed in (options.seed..).take(options.seeds.try_into()?) {
             let report = run_seed(bocage, &images, options, seed).await?;
@@ -158,7 +161,8 @@ async fn run_steps(
 }
 
 async fn book(session: &mut Session<'_>) -> anyhow::Result<()> {
-    for kind in [Kind::Bucket, Kind::Site, Kind::Postgres] {
+    let postgres = session.images.has_postgres().then_some(Kind::Postgres);
+    for kind in [Kind::Bucket, Kind::Site].into_iter().chain(postgres) {
         ensure!(booking::add_app(session, kind).await?, "an empty mesh has no room for an app of kind {kind:?}");
     }
     booking::fill(session).await?;
@@ -175,8 +179,9 @@ impl Options {
             None => format!("--steps {steps} --operations {}", self.operations.join(",")),
         };
         let databases = self.databases.map(|count| format!(" --databases {count}")).unwrap_or_default();
+        let postgres = if self.no_postgres { " --no-postgres" } else { "" };
         format!(
-            "bocage-bench --bocage {} pilot --seed {seed} {choice} --nodes {nodes} --memory-mib {memory_mib}{databases} \
+            "bocage-bench --bocage {} pilot --seed {seed} {choice} --nodes {nodes} --memory-mib {memory_mib}{databases}{postgres} \
              --write-interval-ms {write_interval_ms} --slack {slack}",
             bocage.path().display()
         )

@@ -24,6 +24,10 @@ impl Images {
         let postgres = with_postgres.then(|| image(directory.path(), "postgres-ledger")).transpose()?;
         Ok(Self { sqlite, postgres, _directory: directory })
     }
+
+    pub(crate) fn has_postgres(&self) -> bool {
+        self.postgres.is_some()
+    }
 }
 
 /// One release of a database or a site. The app reports the release's number to its clients.
