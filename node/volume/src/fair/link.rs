@@ -51,6 +51,9 @@ impl Frame {
 
 #[derive(Default)]
 pub(crate) struct Outbox {
+    /// Control messages and acknowledgements.
+    urgent: VecDeque<Frame>,
+    /// Small messages that pass `rounds`.
     express: VecDeque<Frame>,
     rounds: Rounds<Frame>,
     /// The bytes that have passed `rounds` since it was last served.
@@ -90,7 +93,7 @@ impl Outbox {
         let overtakes = packet.len() <= PIECE_BYTES && !self.rounds.has(party) && self.overtaken < OVERTAKE_BYTES_MAX;
         let frame = Frame { head: pieces::head_of_whole(group, packet.len()), body: packet, _permit: Some(permit) };
         if matches!(class, Class::Control | Class::Acknowledgement) {
-            self.express.push_back(frame);
+            self.urgent.push_back(frame);
         } else if overtakes {
             self.overtaken += frame.len();
             self.express.push_back(frame);
@@ -101,6 +104,13 @@ impl Outbox {
 
     /// The frame to send now. After `None`, wait for a message or a receipt.
     pub(crate) fn pop(&mut self, now: Duration) -> Option<Frame> {
+        let has_receipts = self.takes_pieces != Some(false);
+        if let Some(frame) = self.urgent.pop_front() {
+            if has_receipts {
+                self.window.sent_exempt(frame.len());
+            }
+            return Some(frame);
+        }
         let is_open = !self.is_limited(now) || self.window.in_flight() < self.window.size();
         let frame = match self.express.pop_front() {
             Some(frame) => frame,
@@ -110,7 +120,7 @@ impl Outbox {
             }
             None => return None,
         };
-        if self.takes_pieces != Some(false) {
+        if has_receipts {
             self.window.sent(now, frame.len());
         }
         Some(frame)
@@ -182,14 +192,15 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_of_small_commits_does_not_starve_a_large_one() {
+    fn neither_small_commits_nor_acknowledgements_starve_a_large_commit() {
         let (mut outbox, mut joiner) = (outbox(Receipt::Alive), Joiner::default());
         push(&mut outbox, 20, Class::Write, 100);
         push(&mut outbox, 10, Class::Write, BULK_BYTES);
         let has_arrived = (0..100).any(|_| {
             push(&mut outbox, 20, Class::Write, PIECE_BYTES);
+            push(&mut outbox, 30, Class::Acknowledgement, PIECE_BYTES);
             let arrived = send(&mut outbox, &mut joiner);
-            outbox.receive(NOW + Duration::from_millis(1), Receipt::Piece);
+            (0..2).for_each(|_| outbox.receive(NOW + Duration::from_millis(1), Receipt::Piece));
             arrived.iter().any(|(group, _)| *group == 10)
         });
         assert!(has_arrived);

@@ -8,17 +8,24 @@ const PIECES_MIN: usize = 2;
 const PIECES_AT_FIRST: usize = 8;
 /// The whole flow-control window of a stream between two nodes.
 const PIECES_MAX: usize = 128;
-/// A measurement counts for this long, and then until another replaces it.
+/// A measured rate counts for this long, and then until another replaces it.
 const MEMORY: Duration = Duration::from_secs(2);
+/// The round trip is measured again after this long, since the route may have become longer.
+const PROBE_EVERY: Duration = Duration::from_secs(10);
 
 /// The receiver acknowledges the stream in pieces of equal size, wherever its frames end.
 #[derive(Default)]
 pub(super) struct Window {
     /// The bytes sent since the last whole piece.
     remainder: usize,
-    flight: VecDeque<Piece>,
+    /// `None` for a piece that is exempt.
+    flight: VecDeque<Option<Piece>>,
+    /// The others.
+    in_flight: usize,
     /// When it was measured, and the round trip without a queue.
     round_trip: Option<(Duration, Duration)>,
+    /// It keeps the queue empty until the round trip has been measured.
+    is_probing: bool,
     /// When it was measured, and the time per piece. Both ascend, so the first is the best recent rate.
     rates: VecDeque<(Duration, Duration)>,
 }
@@ -31,11 +38,15 @@ struct Piece {
 
 impl Window {
     pub(super) fn in_flight(&self) -> usize {
-        self.flight.len()
+        self.in_flight
     }
 
     /// In pieces.
     pub(super) fn size(&self) -> usize {
+        if self.is_probing { 1 } else { self.full_size() }
+    }
+
+    fn full_size(&self) -> usize {
         let (Some((_, round_trip)), Some((_, per_piece))) = (self.round_trip, self.rates.front()) else {
             return PIECES_AT_FIRST;
         };
@@ -44,29 +55,50 @@ impl Window {
     }
 
     pub(super) fn sent(&mut self, now: Duration, bytes: usize) {
-        self.remainder += bytes;
-        while self.remainder >= PIECE_BYTES {
-            self.remainder -= PIECE_BYTES;
-            self.flight.push_back(Piece { sent: now, in_flight: self.flight.len() + 1 });
+        for _ in 0..self.complete_pieces(bytes) {
+            self.in_flight += 1;
+            self.flight.push_back(Some(Piece { sent: now, in_flight: self.in_flight }));
         }
     }
 
-    pub(super) fn acknowledged(&mut self, now: Duration) {
-        let Some(piece) = self.flight.pop_front() else { return };
-        let took = now.saturating_sub(piece.sent);
-        let was_full = piece.in_flight >= self.size();
-        let (measured, least) = self.round_trip.unwrap_or((now, took));
-        // A piece with hardly any ahead of it can show that the route has become longer. It may also have met a busy
-        // processor, so it at most doubles the estimate.
-        if took <= least || (piece.in_flight <= PIECES_MIN && now > measured + MEMORY) {
-            self.round_trip = Some((now, took.min(2 * least)));
+    /// For bytes that never wait for the window, and so must not keep it closed.
+    pub(super) fn sent_exempt(&mut self, bytes: usize) {
+        for _ in 0..self.complete_pieces(bytes) {
+            self.flight.push_back(None);
         }
+    }
+
+    fn complete_pieces(&mut self, bytes: usize) -> usize {
+        let total = self.remainder + bytes;
+        self.remainder = total % PIECE_BYTES;
+        total / PIECE_BYTES
+    }
+
+    pub(super) fn acknowledged(&mut self, now: Duration) {
+        let Some(piece) = self.flight.pop_front().flatten() else { return };
+        self.in_flight -= 1;
+        let took = now.saturating_sub(piece.sent);
+        let was_full = piece.in_flight >= self.full_size();
+        self.measure_round_trip(now, took, piece.in_flight);
         let per_piece = took / u32::try_from(piece.in_flight).unwrap_or(u32::MAX);
         // A sender with little to send shows only that the link is at least this fast.
         if was_full || self.rates.front().is_some_and(|(_, best)| per_piece < *best) {
             self.rates.retain(|(time, other)| *other < per_piece && now < *time + MEMORY);
             self.rates.push_back((now, per_piece));
         }
+    }
+
+    fn measure_round_trip(&mut self, now: Duration, took: Duration, in_flight: usize) {
+        let (measured, least) = self.round_trip.get_or_insert((now, took));
+        let is_old = now > *measured + PROBE_EVERY;
+        if took <= *least || (is_old && in_flight == 1) {
+            // One piece may have met a busy processor, so it takes several to more than double the estimate.
+            if took <= 2 * *least {
+                *measured = now;
+            }
+            *least = took.min(2 * *least);
+        }
+        self.is_probing = now > *measured + PROBE_EVERY;
     }
 }
 
@@ -111,10 +143,12 @@ mod tests {
 
     #[test]
     fn it_follows_a_route_that_becomes_longer() {
-        let mut link = Link::default();
-        link.flood(1000, 100, Duration::from_millis(5));
-        link.flood(2000, 100, Duration::from_millis(60));
-        assert!(link.flood(2000, 100, Duration::from_millis(60)).0 > 0.95);
+        for longer in [15, 20, 60].map(Duration::from_millis) {
+            let mut link = Link::default();
+            link.flood(1000, 100, Duration::from_millis(5));
+            link.flood(4000, 100, longer);
+            assert!(link.flood(4000, 100, longer).0 > 0.95, "{longer:?}");
+        }
     }
 
     #[test]
