@@ -143,25 +143,26 @@ volumes: {{sqlite: , postgres: }}"
     }
 }
 
-fn survive(nodes: usize, runs: usize) {
+fn survive(nodes: usize, faults: &[Fault], runs: usize) {
     let ledger = Ledger::deploy(nodes);
-    FAULTS.into_iter().cycle().take(runs).for_each(|fault| ledger.survive(fault));
+    faults.iter().cycle().take(runs).for_each(|fault| ledger.survive(*fault));
     println!("{runs} runs kept {:?} commits", ledger.acknowledged.each_ref().map(|rows| rows.lock().unwrap().len()));
 }
 
+/// The pilot covers the death of a node and the repair, which needs a fourth node.
 #[test]
-fn databases_survive_each_fault() {
-    survive(4, 4);
+fn databases_survive_a_partition_a_pause_and_a_blackout() {
+    survive(3, &[Fault::Partition, Fault::Pause, Fault::Blackout], 3);
 }
 
 #[test]
 #[ignore = "slow: .ci/full hosting"]
 fn databases_survive_many_faults_with_a_spare_node() {
-    survive(4, 24);
+    survive(4, &FAULTS, 24);
 }
 
 #[test]
 #[ignore = "slow: .ci/full hosting"]
 fn databases_survive_many_faults_on_three_nodes() {
-    survive(3, 28);
+    survive(3, &FAULTS, 28);
 }
