@@ -15,6 +15,7 @@ mod restart;
 mod deploy;
 mod idle;
 mod neighbours;
+mod tenants;
 mod fire;
 mod machines;
 mod cut;
@@ -78,6 +79,8 @@ enum What {
     Idle,
     /// Latency of the guestbook beside two looping guests on its node
     Neighbours,
+    /// Commit latency of a database while another tenant writes flat out to its volume or scratch space; needs root
+    Tenants,
     /// Two commands that make an empty machine a member that hosts
     Join,
     /// A site burns: `kill -9` three of nine nodes, which lead the cells of all apps
@@ -240,6 +243,9 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
     if wants(What::Neighbours) {
         figures.extend(neighbours::measure(&bocage, runs).await?);
+    }
+    if args.what == What::Tenants {
+        figures.extend(tenants::measure(&bocage, runs)?);
     }
     if wants(What::Join) {
         figures.extend(join::measure(&bocage, runs)?);
