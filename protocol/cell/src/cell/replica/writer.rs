@@ -87,7 +87,9 @@ fn has_unusable_copy(copies: Copies<'_>, writer: &Member) -> bool {
         DataState::Current => false,
         DataState::Failed => true,
         DataState::Full => !runs_while_full(&own.report),
-        DataState::Behind | DataState::Copying | DataState::Unavailable => copies.current().any(|it| lags_behind(it.1)),
+        // Its daemon has waited for the runner already, and the app cannot serve without it.
+        DataState::Unavailable => copies.current().next().is_some(),
+        DataState::Behind | DataState::Copying => copies.current().any(|it| lags_behind(it.1)),
     }
 }
 
