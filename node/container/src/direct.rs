@@ -13,10 +13,11 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, watch};
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::api::Context as _;
 use crate::wire::{self, Request};
-use crate::{Client, Result};
+use crate::{Client, Error, ErrorKind, Result};
 
 /// On `CLOCK_BOOTTIME`. The channel closes when the lease is gone for good.
 type LeaseEnd = watch::Receiver<Duration>;
@@ -26,6 +27,7 @@ pub struct Direct {
     client: Client,
     pod: String,
     lease: Mutex<Weak<LeaseEnd>>,
+    closed: CancellationToken,
 }
 
 /// Reads and writes wait while the lease has lapsed, and fail once the pod is fenced or its runner is gone.
@@ -33,6 +35,8 @@ pub struct DirectStream {
     stream: TcpStream,
     reads: Gate,
     writes: Gate,
+    /// Ends a read that waits for a pod whose volumes hang. `None` without a lease.
+    closed: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
 }
 
 struct Gate {
@@ -43,11 +47,22 @@ struct Gate {
 impl Direct {
     #[must_use]
     pub fn new(client: Client, pod: String) -> Self {
-        Self { client, pod, lease: Mutex::default() }
+        Self { client, pod, lease: Mutex::default(), closed: CancellationToken::new() }
+    }
+
+    /// Fails all attempts to connect, and the connections that obey a lease, without the runner's help.
+    #[doc(hidden)]
+    pub fn close(&self) {
+        self.closed.cancel();
     }
 
     /// As [`Client::connect`], which it falls back to with an older runner.
     pub async fn connect(&self, service: Option<&str>, port: u16) -> Result<DirectStream> {
+        let opened = self.closed.run_until_cancelled(self.open(service, port)).await;
+        opened.unwrap_or_else(|| Err(Error::new(ErrorKind::NotFound, "the pod is stopping")))
+    }
+
+    async fn open(&self, service: Option<&str>, port: u16) -> Result<DirectStream> {
         let request = Request::ConnectDirect { pod: self.pod.clone(), service: service.map(Into::into), port };
         let (stream, has_lease) = match self.client.addressed_socket(request).await {
             Err(error) if error.message.starts_with(wire::UNKNOWN_REQUEST) => {
@@ -58,7 +73,8 @@ impl Direct {
         stream.set_nodelay(true).or_cannot("configure a socket")?;
         let lease = if has_lease { Some(self.lease().await?) } else { None };
         let gate = || Gate { lease: lease.clone(), renewed: None };
-        Ok(DirectStream { stream, reads: gate(), writes: gate() })
+        let closed = has_lease.then(|| Box::pin(self.closed.clone().cancelled_owned()));
+        Ok(DirectStream { stream, reads: gate(), writes: gate(), closed })
     }
 
     async fn lease(&self) -> Result<Arc<LeaseEnd>> {
@@ -68,13 +84,14 @@ impl Direct {
         }
         let runner = self.client.open(Request::FollowLease { pod: self.pod.clone() }).await?;
         let (sender, lease) = watch::channel(wire::receive(&runner).await.or_cannot("read the volumes' lease")?.0);
+        let closed = self.closed.clone();
         tokio::spawn(async move {
             let follow = async {
                 while let Ok((end, _)) = wire::receive(&runner).await {
                     sender.send_replace(end);
                 }
             };
-            tokio::select! { () = follow => {}, () = sender.closed() => {} }
+            tokio::select! { () = follow => {}, () = sender.closed() => {}, () = closed.cancelled() => {} }
         });
         let lease = Arc::new(lease);
         *followed = Arc::downgrade(&lease);
@@ -107,7 +124,11 @@ fn is_ahead(end: &Duration) -> bool {
 impl AsyncRead for DirectStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         ready!(self.reads.poll_open(cx))?;
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        if read.is_pending() && self.closed.as_mut().is_some_and(|closed| closed.as_mut().poll(cx).is_ready()) {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
+        }
+        read
     }
 }
 

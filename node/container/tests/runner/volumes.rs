@@ -90,3 +90,20 @@ async fn a_direct_connection_obeys_the_lease_even_if_the_runner_hangs() {
     eventually("the pod is gone", async || runner.client.list().await.unwrap().is_empty()).await;
     assert!(echo.read_u8().await.is_err());
 }
+
+#[tokio::test]
+async fn closing_ends_direct_reads_and_connects_without_the_runner() {
+    let mut runner = Runner::new().await;
+    runner.start(stateful(service("web", "exec nc -ll -p 80 -e cat"))).await;
+    let direct = bocage_container::Direct::new(runner.client.clone(), "p".into());
+    let mut echo = direct.connect(None, 80).await.unwrap();
+    let read = tokio::spawn(async move { echo.read_u8().await });
+    tokio::task::yield_now().await;
+
+    runner.send(Signal::SIGSTOP);
+    let (connected, ()) = tokio::join!(biased; direct.connect(None, 80), async { direct.close() });
+    let read = read.await.unwrap();
+    runner.send(Signal::SIGCONT);
+    assert!(connected.is_err());
+    assert_eq!(read.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+}

@@ -13,9 +13,12 @@ use bocage_protocol::{
 };
 
 use super::View;
-use crate::history::{
-    incidents::holder_fault,
-    wording::{clause, place},
+use crate::{
+    history::{
+        incidents::holder_fault,
+        wording::{clause, place},
+    },
+    workloads::container::RUNNER_SILENT,
 };
 
 impl View<'_> {
@@ -48,8 +51,13 @@ impl View<'_> {
     /// Why an instance on this node cannot use its volumes.
     pub(super) fn volume_fault(&self, node: NodeId) -> Option<String> {
         let (member, report) = self.reports().filter(|(by, _)| by.node == node).last()?;
-        (self.app.policy.has_volumes() && report.state.is_broken() && !report.writer_leads)
-            .then(|| fault(member, report))
+        let is_unusable = is_silent(report) || (report.state.is_broken() && !report.writer_leads);
+        (self.app.policy.has_volumes() && is_unusable).then(|| fault(member, report))
+    }
+
+    /// A clause about a voter whose runner or volume service is silent, which makes a writer there move.
+    pub(super) fn silent_runner(&self) -> Option<String> {
+        self.reports().find(|(by, report)| by.votes && is_silent(report)).map(|(by, report)| fault(by, report))
     }
 
     /// A sentence, with the way out.
@@ -154,12 +162,20 @@ fn shard_grade<J: Ord>(fewest: u8, slots: &BTreeSet<(J, u8)>) -> Grade {
     }
 }
 
+/// Whether its daemon has given up on the runner or the volume service, and not only on one query.
+fn is_silent(report: &DataReport) -> bool {
+    report.state == DataState::Unavailable && report.problem.is_some()
+}
+
 fn fault(by: &Member, report: &DataReport) -> String {
     let at = place(&by.into());
     match (report.state, &report.problem) {
         (DataState::Failed, Some(problem)) => format!("the copy at {at} has failed ({})", clause(problem)),
         (DataState::Failed, None) => format!("the copy at {at} has failed"),
         (DataState::Full, _) => format!("the disk at {at} is full"),
+        (DataState::Unavailable, Some(problem)) if problem == RUNNER_SILENT => {
+            format!("the runner is not responding at {at}")
+        }
         (DataState::Unavailable, _) => format!("the volume service at {at} does not answer"),
         (DataState::Copying, _) if report.copied_permille > 0 => {
             format!("the copy at {at} is {}% rebuilt", report.copied_permille / 10)
@@ -185,7 +201,7 @@ mod tests {
     };
 
     use super::{
-        DataState::{Behind, Copying, Current, Failed, Full},
+        DataState::{Behind, Copying, Current, Failed, Full, Unavailable},
         *,
     };
 
@@ -215,6 +231,25 @@ mod tests {
                 let summary = View::of_voter(&app, |_| true).health().summary;
                 assert_eq!([") has failed", ") is full"].map(|it| summary.matches(it).count()), [1, 1], "{summary}");
             }
+        }
+    }
+
+    #[test]
+    fn a_silent_runner_is_named_before_during_and_after_the_move() {
+        for (silent, instance, expected) in [
+            (0, InstanceState::Running, "down"),
+            (1, InstanceState::Starting, "down"),
+            (1, InstanceState::Running, "degraded"),
+        ] {
+            let mut app = reporting([Current; 3], None);
+            let mut data = Data::read(&app).unwrap();
+            let report = &mut data.members.get_mut(&app.members[silent].replica).unwrap().report;
+            (report.state, report.problem) = (Unavailable, Some(RUNNER_SILENT.into()));
+            data.replacing(&app).apply(&mut app, NodeId::default(), 2);
+            app.leases[0].state = instance;
+            let health = View::of_voter(&app, |_| true).health();
+            let fault = format!("the runner is not responding at {}", place(&(&app.members[silent]).into()));
+            assert!(health.state == expected && health.summary.contains(&fault), "{health:?}");
         }
     }
 

@@ -189,6 +189,8 @@ impl<'a> View<'a> {
             ("down", format!("Not serving: {trouble}."))
         } else if let Some(error) = self.failure().map(str::to_owned).or_else(|| failure::message(app)) {
             ("down", format!("No instance is running: {}.", clause(&error)))
+        } else if let Some((lease, fault)) = self.leases().next().zip(self.silent_runner()) {
+            ("down", format!("An instance is starting at {}, and {fault}.", place(&lease.into())))
         } else if let Some(lease) = self.leases().next() {
             ("starting", format!("An instance is starting at {}.", place(&lease.into())))
         } else if let Some(lease) = app.leases.iter().find(|it| it.retired.is_none()) {

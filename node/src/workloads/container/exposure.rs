@@ -113,6 +113,11 @@ impl Exposure {
         join_all(self.upstreams.values().map(|it| it.drain(within)).collect::<Vec<_>>()).await;
     }
 
+    /// Fails the requests that wait for the runner or for the volumes' lease.
+    pub(super) fn disconnect(&self) {
+        self.dialler.direct.close();
+    }
+
     /// The runner waits only for the default port.
     pub(super) async fn until_open(&self) {
         let opening = async {

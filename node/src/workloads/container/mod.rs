@@ -1,8 +1,8 @@
 //! Containers, which run in the privileged [`runner`] process.
 //!
 //! `launch` turns a release into a `pod`, from the layers that `images` has the runner unpack. `volumes` connects the
-//! runner's volume service to each app's cell. `census` watches the pods' services. `values` fills in secrets and
-//! the app's `origin`, and `hairpin` serves a pod's calls to that.
+//! runner's volume service to each app's cell. `census` watches the pods' services, and `liveness` the runner and
+//! that service. `values` fills in secrets and the app's `origin`, and `hairpin` serves a pod's calls to that.
 
 mod launch;
 pub(crate) mod images;
@@ -13,10 +13,13 @@ mod hairpin;
 mod private;
 mod traffic;
 mod census;
+mod liveness;
 pub(crate) mod rescue;
 pub(crate) mod pod;
 mod volumes;
 pub mod runner;
+
+pub(crate) use self::volumes::report::RUNNER_SILENT;
 
 use std::{
     any::Any,
@@ -41,6 +44,7 @@ use tokio::{
 use self::{
     census::Census,
     launch::{Release, pod_name, pods_of},
+    liveness::Liveness,
     origin::Origins,
     pod::{Label, Pod, Retiring},
     volumes::Volumes,
@@ -77,6 +81,7 @@ pub(crate) struct Runner {
     pub(crate) pods: bocage_container::Client,
     pub(crate) volumes: Volumes,
     retiring: Retiring,
+    liveness: Liveness,
     pub(crate) census: watch::Sender<Census>,
 }
 
@@ -85,6 +90,20 @@ impl Runner {
     pub(crate) async fn has_volume_service(&self, within: Duration) -> bool {
         use bocage_volume::{Error, GroupId};
         matches!(timeout(within, self.volumes.client.status(GroupId([0; 32]))).await, Ok(Err(Error::NotFound(_))))
+    }
+
+    /// Has every app's data report reviewed when either process falls silent or returns.
+    async fn detect_failures(&self, host: &Host) {
+        let changed = |process: &'static str| {
+            move |is_silent: bool| {
+                tracing::info!("the {process} {}", if is_silent { "does not answer" } else { "answers again" });
+                host.apps.changed(None);
+            }
+        };
+        tokio::join!(
+            self.liveness.runner.run(|| async { self.pods.info().await.is_ok() }, changed("runner")),
+            self.liveness.volume_service.run(|| self.has_volume_service(INFO_MAX), changed("volume service")),
+        );
     }
 }
 
@@ -146,7 +165,7 @@ impl Driver for Containers {
         if !app.policy.has_volumes() {
             return None;
         }
-        Some(volumes::report::of(self.runner.as_ref().map(|runner| &runner.volumes.client), app).await)
+        Some(volumes::report::of(self.runner.as_ref(), app).await)
     }
 
     /// Unpacks the images now, so that a failover does not have to.
@@ -175,6 +194,7 @@ impl Driver for Containers {
         if let Some(runner) = &self.runner {
             tokio::join!(
                 runner.volumes.run(),
+                runner.detect_failures(&self.host),
                 census::run(&runner.pods, &runner.census),
                 self.stop_orphans(runner),
                 images::collect_garbage(&self.host, runner)
@@ -196,6 +216,7 @@ impl Containers {
             volumes: Volumes { host: host.clone(), client: bocage_volume::Client::new(runner::volume_socket(&socket)) },
             pods: bocage_container::Client::new(socket),
             retiring: Retiring::default(),
+            liveness: Liveness::default(),
             census: watch::Sender::new(Census::new()),
         });
         host.provide(needing_runner().when(runner.is_some()));

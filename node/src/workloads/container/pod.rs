@@ -34,6 +34,7 @@ use super::{
     census::Census,
     exposure::Exposure,
     launch::{contents, pod_name},
+    liveness::Liveness,
     origin::{Origins, Stamp},
 };
 use crate::{
@@ -95,6 +96,7 @@ pub(crate) struct Pod {
     pub(crate) exposure: Arc<Exposure>,
     client: Client,
     retiring: Retiring,
+    liveness: Liveness,
     census: watch::Receiver<Census>,
 }
 
@@ -112,6 +114,7 @@ impl Pod {
             exposure,
             client,
             retiring,
+            liveness: runner.liveness.clone(),
             census: runner.census.subscribe(),
         });
         tokio::spawn(pod.clone().copy_logs(containers.host.logs.clone()));
@@ -228,7 +231,16 @@ impl Running for Pod {
     fn retire(self: Arc<Self>, drain: Duration) {
         self.retiring.clone().add(self.label.instance(), self.name.clone(), async move {
             self.exposure.drain(drain).await;
-            if let Err(error) = self.client.stop(&self.name).await {
+            let mut stop = std::pin::pin!(self.client.stop(&self.name));
+            let stopped = tokio::select! {
+                stopped = &mut stop => stopped,
+                // The stop cannot end the remaining requests then, and their clients would wait for a timeout.
+                () = self.liveness.silence() => {
+                    self.exposure.disconnect();
+                    stop.await
+                }
+            };
+            if let Err(error) = stopped {
                 tracing::warn!(pod = self.name, %error, "cannot stop a pod");
             }
         });

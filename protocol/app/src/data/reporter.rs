@@ -9,7 +9,7 @@ use crate::{Action, Controller, Record as _, View, record::record};
 
 const VOLUME_POLL: Duration = Duration::from_secs(1);
 const BUCKET_POLL: Duration = Duration::from_secs(5);
-/// A copy stays current through a lapse this short, such as an election or a restart of the runner.
+/// A copy stays current through a lapse this short, such as an election or one unanswered query.
 const LAPSE_MAX: Duration = Duration::from_secs(5);
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 /// A volume has to shrink by this much below a threshold before it can cross it again.
@@ -49,7 +49,7 @@ impl DataReporter {
         }
         if seen.state == DataState::Current {
             self.lapsed = None;
-        } else if !seen.state.is_broken()
+        } else if !is_confirmed_fault(seen)
             && known.is_none_or(|it| it.state == DataState::Current)
             && now.since(*self.lapsed.get_or_insert(now)) < LAPSE_MAX
         {
@@ -102,6 +102,11 @@ impl Controller for DataReporter {
     fn finished(&mut self, outcome: Infallible) {
         match outcome {}
     }
+}
+
+/// A daemon names the process that does not answer only after it has waited for it.
+fn is_confirmed_fault(seen: &DataReport) -> bool {
+    seen.state.is_broken() || (seen.state == DataState::Unavailable && seen.problem.is_some())
 }
 
 fn size_to_report(known: Option<u64>, measured: Option<u64>, is_due: bool) -> Option<u64> {

@@ -36,7 +36,7 @@ impl Survivor {
             return (!self.votes).then_some("it was still joining, and its copy of the data is unknown");
         };
         match report.state {
-            DataState::Unavailable => Some("its runner does not answer"),
+            DataState::Unavailable if report.position.is_none() => Some("its runner does not answer"),
             DataState::Failed => Some("its disk has failed"),
             _ if self.is_bucket => {
                 (report.stored_bytes == 0 && report.state == DataState::Copying).then_some("it has none of the objects")

@@ -53,6 +53,22 @@ fn a_fault_is_reported_at_once_a_lapse_if_it_lasts_and_ordinary_writes_never() {
 }
 
 #[test]
+fn a_silent_runner_is_reported_at_once_but_not_one_unanswered_query() {
+    let (mut world, mut reporter) = (world(), DataReporter::default());
+    committed(&mut world, &mut reporter, report(Current, Some(1)));
+    let mut seen = report(Unavailable, None);
+    assert_eq!(committed(&mut world, &mut reporter, seen.clone()).report.state, Current);
+    seen.problem = Some("its runner does not answer".into());
+    assert_eq!(committed(&mut world, &mut reporter, seen).report.state, Unavailable);
+}
+
+#[test]
+fn a_whole_copy_can_be_recovered_from_while_its_runner_is_silent() {
+    let testimony = Testimony::new(&world().app, Some(report(Unavailable, Some(9))));
+    assert_eq!(Survivor::new(NodeId([1; 32]), true, Some(&testimony)).objection(), None);
+}
+
+#[test]
 fn a_volume_that_hovers_at_a_threshold_is_reported_once() {
     let (mut world, mut reporter) = (world(), DataReporter::default());
     for (used, expected) in [

@@ -8,7 +8,7 @@ use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 
 use bocage_protocol::{
     app::data::Departure,
-    cell::{Description, REMOVAL_GRACE},
+    cell::{Description, REMOVAL_GRACE, data::DataState},
     id::{CellId, NodeId, TenantId},
     time::Timestamp,
 };
@@ -223,7 +223,9 @@ impl Volumes {
             let is_closing = |writer: Node| {
                 let answers =
                     status.leader == Some(writer) || status.replicas.iter().any(|it| it.node == writer && it.caught_up);
-                answers && self.host.mesh.is_up(NodeId(writer.0)) && began.elapsed() < stop_time + HAND_OVER_MAX
+                let node = NodeId(writer.0);
+                let can_stop = answers && self.host.mesh.is_up(node) && !is_unavailable(app, node);
+                can_stop && began.elapsed() < stop_time + HAND_OVER_MAX
             };
             let exists = |name: &String| status.volumes.iter().any(|it| it.name == *name && it.listed);
             status.leader.is_some()
@@ -239,6 +241,14 @@ impl Volumes {
             .await
             .map_err(|_| "its volumes have no quorum: see `bocage volumes list`")
     }
+}
+
+/// Whether the node has reported that its runner or volume service does not answer.
+fn is_unavailable(app: &Description, node: NodeId) -> bool {
+    let Some((member, data)) = app.members.iter().rfind(|member| member.node == node).zip(app.data()) else {
+        return false;
+    };
+    data.of(member.replica).is_some_and(|report| report.state == DataState::Unavailable)
 }
 
 pub(super) fn record_path(host: &Host, cell: CellId) -> PathBuf {

@@ -12,25 +12,47 @@ use bocage_protocol::{
 use bocage_volume::{Client, Condition, Error, GroupId, ReplicaState, Status};
 use tokio::time::timeout;
 
+use super::super::Runner;
+
 /// A runner that takes longer to describe a replica counts as unavailable.
 const CONDITION_MAX: Duration = Duration::from_secs(3);
 /// A write of this size is refused whole, so a small volume is full before its last per cent.
 const WRITE_BYTES: u64 = 256 << 10;
+/// Without the runner, the copy can still replicate, but no pod can use it.
+pub(crate) const RUNNER_SILENT: &str = "its runner does not answer";
+const SERVICE_SILENT: &str = "its volume service does not answer";
 
-pub(crate) async fn of(client: Option<&Client>, app: &Description) -> DataReport {
+pub(crate) async fn of(runner: Option<&Runner>, app: &Description) -> DataReport {
+    let Some(Runner { volumes, liveness, .. }) = runner else { return unavailable(None) };
+    let mut report = tokio::select! {
+        biased;
+        () = liveness.volume_service.silence() => unavailable(Some(SERVICE_SILENT)),
+        report = of_replica(&volumes.client, app) => report,
+    };
+    if liveness.runner.is_silent() && !report.state.is_broken() {
+        (report.state, report.problem) = (DataState::Unavailable, Some(RUNNER_SILENT.into()));
+    }
+    report
+}
+
+/// With a `problem`, the reporter commits it at once.
+fn unavailable(problem: Option<&str>) -> DataReport {
+    let mut report = DataReport::default();
+    (report.state, report.problem) = (DataState::Unavailable, problem.map(str::to_owned));
+    report
+}
+
+async fn of_replica(client: &Client, app: &Description) -> DataReport {
     let ask = async {
         let group = GroupId(app.cell.0);
-        let condition = match client?.condition(group).await {
-            Err(Error::Invalid(_)) => client?.status(group).await.map(|status| of_old_runner(status, app)),
+        let condition = match client.condition(group).await {
+            Err(Error::Invalid(_)) => client.status(group).await.map(|status| of_old_runner(status, app)),
             condition => condition,
         };
         if matches!(condition, Err(Error::NotFound(_))) { Some(Condition::default()) } else { condition.ok() }
     };
+    let Ok(Some(it)) = timeout(CONDITION_MAX, ask).await else { return unavailable(None) };
     let mut report = DataReport::default();
-    let Ok(Some(it)) = timeout(CONDITION_MAX, ask).await else {
-        report.state = DataState::Unavailable;
-        return report;
-    };
     let it = in_epoch(it, app.volume_epoch());
     report.state = match it.state {
         ReplicaState::Current => DataState::Current,
