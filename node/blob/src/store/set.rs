@@ -95,6 +95,13 @@ impl ChunkSet {
         limit.saturating_sub(self.stored_bytes()).min(self.store.0.layout.free_bytes())
     }
 
+    /// What the disk has free for further chunks, whatever the limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn disk_room_bytes(&self) -> u64 {
+        self.store.disk_room_bytes()
+    }
+
     pub fn set_limit(&self, owner_bytes: u64) {
         self.store.set_quota(Quota { owner_bytes, ..Quota::default() });
     }

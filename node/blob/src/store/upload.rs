@@ -93,6 +93,11 @@ impl Store {
         if self.0.catalog.is_committed(root) { Purpose::Repair } else { Purpose::New }
     }
 
+    /// What the disk has free for uploads.
+    pub(super) fn disk_room_bytes(&self) -> u64 {
+        self.0.layout.free_bytes().saturating_sub(DISK_RESERVE_BYTES)
+    }
+
     fn admit(&self, owner: Owner, needed_bytes: u64, purpose: Purpose) -> Result<()> {
         let quota = *lock(&self.0.quota);
         let limits =
@@ -103,7 +108,7 @@ impl Store {
                 return Err(Error::Quota { scope, limit_bytes, needed_bytes, free_bytes });
             }
         }
-        let free_bytes = self.0.layout.free_bytes().saturating_sub(DISK_RESERVE_BYTES);
+        let free_bytes = self.disk_room_bytes();
         if needed_bytes > free_bytes {
             return Err(Error::DiskFull { needed_bytes, free_bytes });
         }

@@ -153,6 +153,12 @@ impl Replica {
         Health { stored_bytes: self.chunks.stored_bytes(), ..*lock(&self.health) }
     }
 
+    /// What the disk has free for further chunks. It blocks on the file system.
+    #[doc(hidden)]
+    pub fn disk_room_bytes(&self) -> u64 {
+        self.chunks.disk_room_bytes()
+    }
+
     /// Bounds the bytes on disk, including garbage.
     pub fn set_limit(&self, bytes: u64) {
         self.chunks.set_limit(bytes);

@@ -18,7 +18,7 @@ use crate::{
         incidents::holder_fault,
         wording::{clause, place},
     },
-    workloads::container::RUNNER_SILENT,
+    workloads::{bucket::refuses_uploads, container::RUNNER_SILENT},
 };
 
 impl View<'_> {
@@ -97,11 +97,27 @@ impl View<'_> {
         if let Some(problem) = self.lost_chunks().or_else(|| self.shard_problem()) {
             return Some(problem);
         }
+        let full: Vec<_> = self.without_room().map(|(by, report)| fault(by, report)).collect();
+        if !full.is_empty() {
+            return Some(full.join("; "));
+        }
         if self.fullest().is_some_and(|(_, percent)| percent >= FULL_PERCENT) {
             return Some("it cannot write more data".into());
         }
         let (by, problem) = voters().find_map(|(by, it)| Some((by, it.snapshot_problem.as_ref()?)))?;
         Some(format!("snapshots fail at {}: {}", place(&by.into()), clause(problem)))
+    }
+
+    /// The voters of a bucket whose disks refuse uploads.
+    fn without_room(&self) -> impl Iterator<Item = (&Member, &DataReport)> {
+        self.reports().filter(|(by, report)| by.votes && self.app.policy.is_bucket() && refuses_uploads(report))
+    }
+
+    /// A sentence, if too few of a bucket's voters have room for a quorum.
+    fn refused_uploads(&self) -> Option<String> {
+        let voters = self.app.voters().count();
+        let note = " Uploads fail until there is room: delete objects and snapshots, or ask the hosters.";
+        (voters > 0 && self.without_room().count() >= voters.div_ceil(2)).then(|| note.into())
     }
 
     fn lost_chunks(&self) -> Option<String> {
@@ -125,7 +141,7 @@ impl View<'_> {
 
     /// A sentence about the broken copies, lost chunks and missing shards that `summary` leaves out.
     pub(super) fn unmentioned_faults(&self, summary: &str) -> Option<String> {
-        let broken = self.reports().filter(|(by, it)| by.votes && it.state.is_broken());
+        let broken = self.reports().filter(|(by, it)| by.votes && (it.state.is_broken() || refuses_uploads(it)));
         let faults = broken.map(|(by, it)| fault(by, it)).chain(self.lost_chunks()).chain(self.shard_problem());
         let faults: Vec<_> = faults.filter(|it| !summary.contains(it)).collect();
         (!faults.is_empty() && self.app.removed.is_none()).then(|| format!(" Also, {}.", faults.join("; ")))
@@ -144,7 +160,7 @@ impl View<'_> {
             }
             state => state.is_broken().then(|| format!(" The new copy needs another node: {}.", fault(by, it))),
         });
-        filling.into_iter().chain(progress).filter(|_| self.app.removed.is_none())
+        filling.into_iter().chain(self.refused_uploads()).chain(progress).filter(|_| self.app.removed.is_none())
     }
 
     fn fullest(&self) -> Option<(&String, u8)> {
@@ -173,6 +189,7 @@ fn fault(by: &Member, report: &DataReport) -> String {
         (DataState::Failed, Some(problem)) => format!("the copy at {at} has failed ({})", clause(problem)),
         (DataState::Failed, None) => format!("the copy at {at} has failed"),
         (DataState::Full, _) => format!("the disk at {at} is full"),
+        _ if refuses_uploads(report) => format!("the disk at {at} is full"),
         (DataState::Unavailable, Some(problem)) if problem == RUNNER_SILENT => {
             format!("the runner is not responding at {at}")
         }
@@ -269,6 +286,31 @@ mod tests {
             let summary = View::of_voter(&app, |node| Some(node) != silent).health().summary;
             let counts = ["no copy has 2", "3 of the 4 shards"].map(|it| summary.matches(it).count());
             assert_eq!((counts, summary.contains("not responding")), ([1, 1], silent.is_some()), "{summary}");
+        }
+    }
+
+    #[test]
+    fn a_bucket_is_degraded_while_a_disk_refuses_uploads_and_names_each_once() {
+        for (states, full, expected, do_uploads_fail) in [
+            ([Current; 3], 3, "degraded", true),
+            ([Current, Full, Behind], 3, "degraded", true),
+            ([Current; 3], 2, "degraded", true),
+            ([Current; 3], 1, "degraded", false),
+            ([Current; 3], 0, "healthy", false),
+        ] {
+            let mut app = reporting(states, None);
+            app.policy.volumes.clear();
+            app.policy.needs = Some(Capabilities::BLOBS | Capabilities::BUCKET);
+            let mut data = Data::read(&app).unwrap();
+            for member in data.members.values_mut().take(full) {
+                member.report.problem = Some("its disk is full".into());
+            }
+            data.replacing(&app).apply(&mut app, NodeId::default(), 2);
+            let health = View::of_voter(&app, |_| true).health();
+            let named = |member: &Member| health.summary.matches(&format!("{} is full", place(&member.into()))).count();
+            assert!(app.members.iter().map(named).eq((0..3).map(|index| usize::from(index < full))), "{health:?}");
+            assert!(health.state == expected, "{health:?}");
+            assert_eq!(health.summary.contains("Uploads fail"), do_uploads_fail, "{health:?}");
         }
     }
 

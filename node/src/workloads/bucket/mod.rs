@@ -48,6 +48,7 @@ use crate::{
 pub use self::status::{HolderStatus, ReplicaStatus, ShardStatus, Status};
 pub(crate) use self::{
     cell::rows_of,
+    report::refuses_uploads,
     routing::{endpoint_of, node_of_endpoint},
 };
 

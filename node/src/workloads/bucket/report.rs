@@ -13,6 +13,22 @@ use bocage_task::blocking;
 
 use super::{Buckets, INDEX_DISK_BYTES};
 
+/// The problem of a copy whose disk refuses uploads. A whole copy stays current, so it is still a source for others.
+const DISK_FULL: &str = "its disk is full";
+/// A disk with less room is full. A refused upload leaves up to one batch of chunks unused.
+const ROOM_BYTES_MIN: u64 = 2 * bocage_blob::CHUNK_BYTES_MAX as u64;
+
+/// Whether a member's disk has no room for uploads, whatever the state of its copy.
+pub(crate) fn refuses_uploads(report: &DataReport) -> bool {
+    report.problem.as_deref() == Some(DISK_FULL)
+}
+
+/// A full disk needs twice the room, so that the garbage of refused uploads does not make the report flap.
+fn room_problem(room_bytes: u64, committed: Option<&DataReport>) -> Option<String> {
+    let needed_bytes = if committed.is_some_and(refuses_uploads) { 2 * ROOM_BYTES_MIN } else { ROOM_BYTES_MIN };
+    (room_bytes < needed_bytes).then(|| DISK_FULL.into())
+}
+
 impl Buckets {
     pub(super) async fn data_report(&self, app: &Description) -> Option<DataReport> {
         let member = app.members.iter().rfind(|it| it.node == self.host.apps.me).filter(|_| app.removed.is_none())?;
@@ -40,12 +56,33 @@ impl Buckets {
         };
         let expected = app.policy.replica.disk_bytes.saturating_sub(INDEX_DISK_BYTES).max(1);
         report.copied_permille = (health.stored_bytes.saturating_mul(1_000) / expected).min(1_000) as u32;
-        report.problem = free_bytes.as_ref().err().map(|error| error.kind().to_string());
+        report.problem = match (&free_bytes, self.replica(app.cell)) {
+            (Err(error), _) => Some(error.kind().to_string()),
+            (Ok(_), Some(replica)) => {
+                let room_bytes = blocking(move || replica.disk_room_bytes()).await;
+                room_problem(room_bytes, app.data().unwrap_or_default().of(member.replica))
+            }
+            (Ok(_), None) => None,
+        };
         (report.votes, report.free_bytes) = (member.votes, free_bytes.unwrap_or(0));
         (report.stored_bytes, report.missing_chunks) = (health.stored_bytes, health.missing_chunks);
         report.object_bytes = self.replica(app.cell).and_then(|it| it.object_bytes());
         let has_lost = self.replica(app.cell).is_some_and(|it| it.has_lost_snapshots());
         report.snapshot_problem = has_lost.then(|| "a damaged disk has lost its earlier snapshots".into());
         Some(report)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_full_before_it_refuses_a_chunk_and_until_it_has_room_to_spare() {
+        let mut report = DataReport::default();
+        for (room_mib, expected) in [(100, false), (9, false), (4, true), (0, true), (9, true), (16, false)] {
+            report.problem = room_problem(room_mib << 20, Some(&report));
+            assert_eq!(refuses_uploads(&report), expected, "{room_mib} MiB");
+        }
     }
 }

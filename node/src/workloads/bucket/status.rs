@@ -167,9 +167,11 @@ impl Buckets {
         let has_segments =
             app.shards().is_some_and(|it| it.reports.get(&member.node).is_some_and(|it| it.fewest.is_some()));
         let is_returning = has_segments && app.cold_after().is_none();
+        let data = app.data().unwrap_or_default();
+        let report = data.of(member.replica);
         let state = match health {
             None => "unreachable",
-            Some(it) if it.is_full => "full",
+            Some(it) if it.is_full || report.is_some_and(super::refuses_uploads) => "full",
             Some(it) if it.missing_chunks > 0 || !member.votes || is_returning => "repairing",
             Some(it) if it.doubts > 0 => "checking",
             Some(_) => "complete",
@@ -183,7 +185,7 @@ impl Buckets {
             stored_bytes,
             missing_chunks,
             repaired_chunks,
-            snapshot_problem: app.data().and_then(|data| data.of(member.replica)?.snapshot_problem.clone()),
+            snapshot_problem: report.and_then(|report| report.snapshot_problem.clone()),
         }
     }
 }

@@ -123,7 +123,7 @@ fn level(percent: u8) -> u8 {
 fn has_changed(old: &DataReport, new: &DataReport) -> bool {
     let essence = |it: &DataReport| {
         let role = (it.votes, it.has_leader, it.writer_leads, it.position.map(|position| position.0));
-        (it.state, role, it.snapshot_problem.is_some(), it.missing_chunks > 0)
+        (it.state, role, it.problem.is_some(), it.snapshot_problem.is_some(), it.missing_chunks > 0)
     };
     essence(old) != essence(new) || old.used_percent != new.used_percent || old.object_bytes != new.object_bytes
 }

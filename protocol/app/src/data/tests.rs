@@ -69,6 +69,16 @@ fn a_whole_copy_can_be_recovered_from_while_its_runner_is_silent() {
 }
 
 #[test]
+fn a_problem_of_a_current_copy_is_reported_when_it_begins_and_ends() {
+    let (mut world, mut reporter) = (world(), DataReporter::default());
+    for problem in [None, Some("its disk is full"), None] {
+        let mut seen = report(Current, None);
+        seen.problem = problem.map(str::to_owned);
+        assert_eq!(committed(&mut world, &mut reporter, seen).report.problem.as_deref(), problem);
+    }
+}
+
+#[test]
 fn a_volume_that_hovers_at_a_threshold_is_reported_once() {
     let (mut world, mut reporter) = (world(), DataReporter::default());
     for (used, expected) in [
