@@ -81,6 +81,9 @@ class HostingTrial(Trial):
     def stop(self, nodes: list[Node], how: signal.Signals) -> None:
         runners = [{"dir": f"{node['dir']}/runner", "pid": node["runner_pid"]} for node in nodes]
         super().stop(nodes + runners, how)
+        # From 0.3.0 on, a demo runs them apart from its runners. A new runner starts its own.
+        services = [{"dir": f"{node['dir']}/runner", "pid": node.pop("volumes_pid", None)} for node in nodes]
+        super().stop([service for service in services if service["pid"]], how)
 
     def start(self, nodes: list[Node]) -> None:
         for node in nodes:

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-const RELEASES: [&str; 2] = ["b1834d26", "53db2aa4"];
+const RELEASES: [&str; 3] = ["b1834d26", "53db2aa4", "1a49f8d7"];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     crate::common::root().join(format!("cli/tests/released/{release}-{name}"))
