@@ -63,6 +63,10 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations: { summary: "Containers cannot run. Run systemctl status bocage-runner." }
+      - alert: BocageTaskFailing
+        expr: increase(bocage_task_failures_total[15m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "A background task has panicked and restarted. Run bocage doctor." }
       - alert: BocageVolumeBehind
         expr: bocage_volume_replicas_behind > 0
         for: 30m

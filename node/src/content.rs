@@ -25,6 +25,7 @@ use bocage_protocol::{
     id::{CellId, ContentHash},
     store::DiskFault,
 };
+use bocage_task::internal::Interval;
 
 use crate::{
     handle::{Ask, NodeHandle},
@@ -184,9 +185,8 @@ impl ContentStore for Contents {
 
 /// Sweeps every hour, while the node runs, what no release of an app with a replica or instance here needs.
 pub(crate) async fn sweep_hourly(contents: Arc<Contents>, node: NodeHandle) {
-    loop {
-        tokio::time::sleep(SWEEP_EVERY).await;
-        let Ok(Reply::Needed(needed)) = node.ask(Ask::within(ASK_MAX), Command::Needed).await else { continue };
+    let round = || async {
+        let Ok(Reply::Needed(needed)) = node.ask(Ask::within(ASK_MAX), Command::Needed).await else { return };
         let contents = Arc::clone(&contents);
         match tokio::task::spawn_blocking(move || contents.sweep(&needed, SystemTime::now())).await {
             Ok(Ok(0)) => {}
@@ -194,7 +194,8 @@ pub(crate) async fn sweep_hourly(contents: Arc<Contents>, node: NodeHandle) {
             Ok(Err(error)) => tracing::warn!(%error, "cannot delete unused content"),
             Err(error) => tracing::error!(%error, "the content store failed"),
         }
-    }
+    };
+    Interval::every(SWEEP_EVERY).after(SWEEP_EVERY).run(round).await;
 }
 
 fn fault(error: &io::Error) -> DiskFault {

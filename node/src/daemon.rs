@@ -1,4 +1,9 @@
 //! A node, put together: folder → disk → store and machine → links → runtime → edge and control API.
+
+mod listeners;
+mod servers;
+mod metrics;
+
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -16,12 +21,15 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     store::{self, Store, StoreConfig},
 };
+use bocage_task::internal::Tasks;
 use prometheus_client::registry::Registry;
-use tokio::{
-    net::{TcpListener, UdpSocket},
-    sync::watch,
-};
+use tokio::sync::watch;
 
+use self::{
+    listeners::{Dns, Tcp, Unix},
+    metrics::TaskFailures,
+    servers::{Ports, Servers},
+};
 use crate::{
     apps::{Apps, Host},
     backups::Backups,
@@ -36,10 +44,12 @@ use crate::{
     effects::{Blocks, Effects},
     erasure::Eraser,
     handle::{self, Ask, NodeHandle},
+    history,
     hoster::{Conditions, Hoster},
     inbox::{self, Inlet},
     instances::Orders,
     leaving::{self, Leave},
+    network::Connections,
     outbound::Outbound,
     public::{Public, Setup},
     runtime::{Compiler, Eventually, Logs, Read, State, WasmConfig, WasmRuntime},
@@ -56,8 +66,6 @@ use crate::{
 
 /// A guest's read or write is answered within this.
 const STATE_MAX: Duration = Duration::from_secs(20);
-/// Connections that wait to be accepted. With the default of 128, a burst of clients waits for SYN retransmissions.
-const BACKLOG_MAX: i32 = 4_096;
 /// A node that stops lets others lead its cells first, within this.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// Edges and clients need so long to hear that nothing new is begun here.
@@ -131,7 +139,7 @@ pub struct Daemon {
     runtime: Arc<WasmRuntime>,
     leave: Leave,
     left: watch::Receiver<bool>,
-    tasks: Vec<tokio::task::JoinHandle<()>>,
+    tasks: Tasks,
 }
 
 /// The folder of a node that could be started, or runs. Changes nothing.
@@ -175,15 +183,15 @@ impl Daemon {
         let hosting = Hosting::read(path)?;
         let me = folder.identity.node();
         let mut kept = Kept::from_environment();
-        let (edge_port, edge_kept) = listen("edge", settings.listen.edge, &mut kept).await?;
-        let (control_port, _) = listen("control", settings.listen.control, &mut kept).await?;
+        let edge_port = Tcp::listen("edge", settings.listen.edge, &mut kept).await?;
+        let control_port = Tcp::listen("control", settings.listen.control, &mut kept).await?;
         let setup = read_setup(path, &folder, &hosting)?;
         let https = match hosting.public.https {
-            Some(addr) => Some(listen("public.https", addr, &mut kept).await?),
+            Some(addr) => Some(Tcp::listen("public.https", addr, &mut kept).await?),
             None => None,
         };
         let dns = match hosting.dns.listen {
-            Some(addr) => Some(listen_dns(addr, &mut kept).await?),
+            Some(addr) => Some(Dns::listen(addr, &mut kept).await?),
             None => None,
         };
         for addr in kept.left() {
@@ -231,9 +239,9 @@ impl Daemon {
         }
         let runtime = Arc::new(WasmRuntime::new(bounds, guest_state, logs.clone())?);
         let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
+        let tasks = apps.tasks.clone();
+        registry.register_collector(Box::new(TaskFailures(tasks.clone())));
         let host = Arc::new(Host::open(path, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
-        let upkeep = (content::sweep_hourly(contents.clone(), node.clone()), host.clone().collect_proofs());
-        let sweeping = async { tokio::join!(upkeep.0, upkeep.1).0 };
         host.set_bandwidth(hosting.bandwidth);
         let (leave, leaving) = leaving::begin();
         let origins = Origins {
@@ -267,6 +275,7 @@ impl Daemon {
             contents.clone(),
             inlet.clone(),
             Some((node.clone(), host.trees.clone())),
+            &tasks,
         );
         let orders = Orders {
             instances: workloads.instances.clone(),
@@ -290,7 +299,7 @@ impl Daemon {
             tape: tape.map(|tape| Box::new(tape) as _),
         };
         // Before the driver, which dials: nothing may fail once it runs, for an exit would come upon its dials.
-        let socket = control::listen_unix(&control::socket_of(path)).map_err(io("the control socket"))?;
+        let socket = Unix::listen(&control::socket_of(path)).map_err(io("the control socket"))?;
         let open = move |boot, now| Node::open(machine, seed, boot, now);
         let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
         driver.register_metrics(&mut registry);
@@ -318,7 +327,7 @@ impl Daemon {
             edge: edge_addr,
             node: node.clone(),
             mesh: mesh.clone(),
-            content: contents,
+            content: contents.clone(),
             logs,
             door: Door::new(folder.identity.certificate().operator_id()),
             bodies: control::Bodies::default(),
@@ -328,7 +337,6 @@ impl Daemon {
             folder: path.to_owned(),
             leaves,
         });
-        let peers_control = control.clone();
         let services = control::Services {
             workloads: workloads.clone(),
             public: public.clone(),
@@ -338,38 +346,26 @@ impl Daemon {
             backups: backups.clone(),
             customers: customers.clone(),
         };
-        let https = https.map(|(listener, kept)| {
-            let (peers, unnamed) =
-                (edge::PeerClient::new(mesh.clone()), control::access::endpoint(control.clone(), &services));
-            tokio::spawn(
-                edge::TlsEdge { entry: entry.clone(), peers, unnamed, leaving: leaving.clone() }.serve(listener, kept),
-            )
-        });
-        let dns = dns.zip(public.setup.records.clone()).map(|((udp, tcp), records)| {
-            tokio::spawn(bocage_dns::Responder::of(records, public.clone()).serve(udp, tcp))
-        });
-        let mut tasks = vec![
-            tokio::spawn(public.clone().serve_tcp(workloads.clone())),
-            tokio::spawn(public.run()),
-            tokio::spawn(s3_endpoint.run()),
-            tokio::spawn(hoster.run()),
-            tokio::spawn(billing.run()),
-            tokio::spawn(contracts.run()),
-            tokio::spawn(crate::history::run(workloads.clone(), outbound)),
-            tokio::spawn(control::volume_notices::run(workloads.clone())),
-            tokio::spawn(backups.run()),
-            tokio::spawn(customers.run()),
-            tokio::spawn(edge::serve(edge_port, edge_kept, entry, leaving)),
-            tokio::spawn(porch.serve(mesh.clone())),
-            tokio::spawn(control::serve_with(control, Some(services), socket, control_port)),
-            tokio::spawn(control::serve_peers(peers_control)),
-            tokio::spawn(workloads.instances.clone().run(workloads.drivers.clone())),
-            tokio::spawn(renew_certificate(node.clone(), path.to_owned())),
-            tokio::spawn(sweeping),
-            tokio::spawn(eraser.run()),
-            tokio::spawn(workloads.connections.clone().run()),
-        ];
-        tasks.extend(https.into_iter().chain(dns));
+        let servers = Servers { control, services: services.clone(), entry, porch, leaving };
+        servers.spawn(&tasks, Ports { edge: edge_port, https, dns, control: control_port, socket });
+        workloads.instances.spawn_tasks(&workloads.drivers);
+        tasks.spawn("TCP ports", services, |services| services.public.serve_tcp(services.workloads));
+        tasks.spawn("certificates", public, Public::run);
+        tasks.spawn("S3 certificate", s3_endpoint, crate::public::s3::Endpoint::run);
+        tasks.spawn("hoster", hoster, Hoster::run);
+        tasks.spawn("billing", billing, Billing::run);
+        tasks.spawn("contracts", contracts, crate::contracts::Contracts::run);
+        tasks
+            .spawn("history", (workloads.clone(), outbound), |(workloads, outbound)| history::run(workloads, outbound));
+        tasks.spawn("volume notices", workloads.clone(), control::volume_notices::run);
+        tasks.spawn("backups", backups, Backups::run);
+        tasks.spawn("customers", customers, CustomerService::run);
+        tasks.spawn("node certificate", (node.clone(), path.to_owned()), |(node, path)| renew_certificate(node, path));
+        tasks
+            .spawn("content sweep", (contents, node.clone()), |(contents, node)| content::sweep_hourly(contents, node));
+        tasks.spawn("content ownership", host, Host::collect_proofs);
+        tasks.spawn("erasure", Arc::new(eraser), Eraser::run);
+        tasks.spawn("TCP from peers", workloads.connections.clone(), Connections::run);
         Ok(Self { node, id: me, edge: edge_addr, control: control_addr, driver, mesh, runtime, leave, left, tasks })
     }
 
@@ -391,7 +387,7 @@ impl Daemon {
             self.leave.part();
             self.leave.close(LINGER).await;
         }
-        self.tasks.iter().for_each(tokio::task::JoinHandle::abort);
+        self.tasks.stop();
         self.driver.stop();
         let end = move || {
             let ended = self.driver.join();
@@ -430,23 +426,6 @@ impl Daemon {
             tracing::warn!("aborting requests that did not finish within {} s", FINISH_MAX.as_secs());
         }
     }
-}
-
-/// A socket that a supervisor keeps, or one of our own; and whether it is kept.
-async fn listen(what: &'static str, addr: SocketAddr, kept: &mut Kept) -> Result<(TcpListener, bool), StartError> {
-    let error = |source| StartError::Port { what, addr, source };
-    if let Some(socket) = kept.take(addr) {
-        socket.set_nonblocking(true).map_err(error)?;
-        return Ok((TcpListener::from_std(socket).map_err(error)?, true));
-    }
-    let listener = TcpListener::bind(addr).await.map_err(error)?;
-    rustix::net::listen(&listener, BACKLOG_MAX).map_err(|errno| error(errno.into()))?;
-    Ok((listener, false))
-}
-
-async fn listen_dns(addr: SocketAddr, kept: &mut Kept) -> Result<(UdpSocket, TcpListener), StartError> {
-    let udp = UdpSocket::bind(addr).await.map_err(|source| StartError::Port { what: "dns.listen", addr, source })?;
-    Ok((udp, listen("dns.listen", addr, kept).await?.0))
 }
 
 /// What the machine is told.

@@ -10,8 +10,11 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::CellId,
 };
-use bocage_task::blocking;
-use tokio::{sync::oneshot, time::sleep};
+use bocage_task::{
+    blocking,
+    internal::{Backoff, Interval},
+};
+use tokio::sync::oneshot;
 
 use crate::{
     apps::tombstones::Tombstone,
@@ -38,7 +41,7 @@ pub(crate) struct Eraser {
 }
 
 impl Eraser {
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(self: Arc<Self>) {
         let (this, host) = (&self, &self.workloads.host);
         let follow = host.apps.reconcile(|cell| async move {
             this.step(cell).await.unwrap_or_else(|error| {
@@ -46,17 +49,14 @@ impl Eraser {
                 Some(AGAIN)
             })
         });
-        let sweep = async {
-            loop {
-                for cell in host.tombstones.cells(|it| it.erased.is_none() && it.due <= wall()) {
-                    host.apps.changed(Some(cell));
-                }
-                for cell in host.tombstones.cells(|it| it.erased.is_some_and(|at| at + TOMBSTONE_AGE_MAX < wall())) {
-                    let _ = host.tombstones.set(cell, None).await;
-                }
-                sleep(CLOCK_CHECK).await;
+        let sweep = Interval::every(CLOCK_CHECK).run(|| async {
+            for cell in host.tombstones.cells(|it| it.erased.is_none() && it.due <= wall()) {
+                host.apps.changed(Some(cell));
             }
-        };
+            for cell in host.tombstones.cells(|it| it.erased.is_some_and(|at| at + TOMBSTONE_AGE_MAX < wall())) {
+                let _ = host.tombstones.set(cell, None).await;
+            }
+        });
         tokio::join!(follow, sweep);
     }
 
@@ -98,16 +98,15 @@ impl Eraser {
         let Workloads { host, containers, buckets, .. } = &*self.workloads;
         self.scrub().await?;
         // A runner that is down must neither keep the rest on disk, nor cause one scrub after another.
-        let mut pause = Duration::from_millis(250);
+        let mut backoff = Backoff::new(Duration::from_millis(250), AGAIN * 12);
         loop {
             let pods = if tombstone.has_containers { containers.erase(cell, tombstone.tenant).await } else { Ok(()) };
             let chunks = buckets.erase(cell).await.map_err(BoxError::from);
             let Err(error) = self.erase_files(cell, tombstone).await.and(pods).and(chunks) else { break };
-            if pause > AGAIN {
+            if backoff.pause() > AGAIN {
                 tracing::warn!(%cell, %error, "cannot erase a deleted app");
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(AGAIN * 12);
+            backoff.wait().await;
             if !host.tombstones.is_due(cell, host.apps.get(cell).await.as_deref()) {
                 return Err("the app was recovered".into());
             }

@@ -22,6 +22,7 @@ use bocage_protocol::{
     io::{Content, ContentKind, Input, TransferFault},
     store::DiskFault,
 };
+use bocage_task::internal::Tasks;
 use bytes::{Buf as _, Bytes};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -138,7 +139,7 @@ impl Transfers {
     /// Serves what `store` has to every peer from now on. On a tokio runtime.
     #[must_use]
     pub fn start(mesh: Mesh, store: Arc<dyn ContentStore>, inlet: Inlet) -> Self {
-        Self::start_with(mesh, store, inlet, None)
+        Self::start_with(mesh, store, inlet, None, &Tasks::default())
     }
 
     /// As [`Transfers::start`], but serves a component only to the peers that `authority` allows.
@@ -147,6 +148,7 @@ impl Transfers {
         store: Arc<dyn ContentStore>,
         inlet: Inlet,
         authority: Option<(NodeHandle, Arc<Trees>)>,
+        tasks: &Tasks,
     ) -> Self {
         let (changes, change_receiver) = mpsc::unbounded_channel();
         let incoming = mesh.incoming(Purpose::Content);
@@ -164,9 +166,11 @@ impl Transfers {
             changes,
             tasks: tokio::runtime::Handle::current(),
         }));
-        tokio::spawn(keep(Arc::downgrade(&this.0), change_receiver));
+        let parts = (Arc::downgrade(&this.0), Arc::new(tokio::sync::Mutex::new(change_receiver)));
+        tasks.spawn("content store", parts, |(inner, changes)| keep(inner, changes));
         if let Some(incoming) = incoming {
-            tokio::spawn(serve_all(Arc::downgrade(&this.0), incoming));
+            let parts = (Arc::downgrade(&this.0), Arc::new(tokio::sync::Mutex::new(incoming)));
+            tasks.spawn("content for peers", parts, |(inner, incoming)| serve_all(inner, incoming));
         }
         this
     }
@@ -473,7 +477,8 @@ impl Read for Pipe {
 }
 
 /// Puts and removes what the machine provides and withdraws, in order.
-async fn keep(inner: std::sync::Weak<Inner>, mut changes: mpsc::UnboundedReceiver<Change>) {
+async fn keep(inner: std::sync::Weak<Inner>, changes: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Change>>>) {
+    let mut changes = changes.lock().await;
     while let Some(change) = changes.recv().await {
         let Some(this) = inner.upgrade() else { return };
         if let Change::Provide(content, _) = &change
@@ -498,7 +503,8 @@ async fn keep(inner: std::sync::Weak<Inner>, mut changes: mpsc::UnboundedReceive
     }
 }
 
-async fn serve_all(inner: std::sync::Weak<Inner>, mut incoming: mpsc::Receiver<Incoming>) {
+async fn serve_all(inner: std::sync::Weak<Inner>, incoming: Arc<tokio::sync::Mutex<mpsc::Receiver<Incoming>>>) {
+    let mut incoming = incoming.lock().await;
     let serves = Arc::new(Semaphore::new(SERVES_MAX));
     let mut shares: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
     while let Some((peer, stream)) = incoming.recv().await {

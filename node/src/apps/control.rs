@@ -11,10 +11,16 @@ use bocage_protocol::{
     cell::Description,
     id::CellId,
 };
-use bocage_task::lock;
+use bocage_task::{
+    internal::{attempt, spawn_part},
+    lock,
+};
 use tokio::time::sleep;
 
 use super::Apps;
+
+/// After a panic in one of its tasks, an app's controller waits this long and then starts afresh.
+const RESTART_PAUSE: Duration = Duration::from_secs(30);
 
 /// The daemon's side of a controller: its facts and its tasks.
 pub(crate) trait Executor<C: Controller>: Send + Sync + 'static {
@@ -34,9 +40,15 @@ impl Apps {
             let controller = lock(waiting).remove(&cell).unwrap_or_default();
             let spawn = |app: Arc<Description>, task| {
                 let (apps, executor, controller) = (self.clone(), executor.clone(), controller.clone());
-                tokio::spawn(async move {
-                    let outcome = executor.execute(&app, task).await;
-                    lock(&controller).finished(outcome);
+                spawn_part(async move {
+                    let work = async {
+                        let outcome = executor.execute(&app, task).await;
+                        lock(&controller).finished(outcome);
+                    };
+                    if attempt(work).await.is_none() {
+                        sleep(RESTART_PAUSE).await;
+                        *lock(&controller) = C::default();
+                    }
                     apps.changed(Some(cell));
                 });
             };

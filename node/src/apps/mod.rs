@@ -26,6 +26,7 @@ use bocage_protocol::{
     identity::{Keypair, Signed},
     refusal::{Code, Refusal},
 };
+use bocage_task::internal::{Tasks, restarting};
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::{
     sync::{
@@ -51,13 +52,16 @@ pub(crate) struct Apps {
     pub(crate) me: NodeId,
     pub(crate) node: NodeHandle,
     pub(crate) keys: Keypair,
+    /// All of the daemon's long-lived tasks.
+    pub(crate) tasks: Tasks,
     changes: broadcast::Sender<Option<CellId>>,
     reads: Arc<Semaphore>,
 }
 
 impl Apps {
     pub(crate) fn new(me: NodeId, node: NodeHandle, keys: Keypair) -> Self {
-        Self { me, node, keys, changes: broadcast::Sender::new(1_024), reads: Arc::new(Semaphore::new(READS_MAX)) }
+        let (changes, reads) = (broadcast::Sender::new(1_024), Arc::new(Semaphore::new(READS_MAX)));
+        Self { me, node, keys, tasks: Tasks::default(), changes, reads }
     }
 
     pub(crate) async fn ask(&self, command: Command) -> Result<Reply, Refusal> {
@@ -141,13 +145,13 @@ impl Apps {
     }
 
     /// Calls `step` for each app, again when it changes or leaves, and again after the delay that `step` returns.
-    /// Calls for one app never overlap.
+    /// Calls for one app never overlap. A panic in one is repeated after a pause, and delays no other app.
     pub(crate) async fn reconcile<F: Future<Output = Option<Duration>>>(&self, step: impl Fn(CellId) -> F) {
         let mut changes = self.changes.subscribe();
         let (mut active, mut work) = (BTreeMap::<CellId, Arc<Notify>>::new(), FuturesUnordered::new());
         let step = &step;
         let settle = |cell, changed: Arc<Notify>| async move {
-            while let Some(delay) = Box::pin(step(cell)).await {
+            while let Some(delay) = Box::pin(restarting(|| step(cell))).await {
                 let _ = tokio::time::timeout(delay, changed.notified()).await;
             }
             cell
@@ -219,5 +223,28 @@ mod tests {
             }
         }
         assert_eq!((lists, reads), (2, READS_MAX), "one list is from the start");
+    }
+
+    #[tokio::test]
+    async fn a_step_that_panics_is_counted_and_repeated_after_the_other_apps() {
+        let (node, mut driver) = handle::channel(Clock::start());
+        let apps = Apps::new(NodeId::default(), node, Keypair::from_secret(&[1; 32]));
+        let (faulty, sound) = (CellId([1; 32]), CellId([2; 32]));
+        let (reconciler, (done, mut finished)) = (apps.clone(), tokio::sync::mpsc::channel(2));
+        apps.tasks.spawn_once("backups", async move {
+            let (tasks, done) = (&reconciler.tasks, &done);
+            let step = |cell| async move {
+                assert!(cell == sound || tasks.failures()["backups"].count > 0, "expected");
+                done.send(cell).await.unwrap();
+                None
+            };
+            reconciler.reconcile(step).await;
+        });
+        let Some(Input::Command { context, .. }) = driver.inputs.recv().await else { panic!("it lists the apps") };
+        driver.reply(context.request, Ok(Reply::Cells(Vec::new())));
+        apps.changed(Some(faulty));
+        apps.changed(Some(sound));
+        assert_eq!([finished.recv().await, finished.recv().await], [Some(sound), Some(faulty)]);
+        assert_eq!(apps.tasks.failures()["backups"].count, 1);
     }
 }

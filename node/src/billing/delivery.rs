@@ -18,7 +18,7 @@ use bocage_protocol::{
     refusal::Refusal,
     resources::Jurisdiction,
 };
-use bocage_task::blocking;
+use bocage_task::{blocking, internal::Backoff};
 use futures::future::join_all;
 use tokio::{
     sync::Mutex,
@@ -91,7 +91,7 @@ impl Billing {
     }
 
     pub(super) async fn deliver(&self) {
-        let mut pause = RETRY;
+        let mut backoff = Backoff::new(RETRY, DELIVERY_PAUSE_MAX);
         loop {
             self.prune().await;
             let nodes: Recipients =
@@ -99,13 +99,17 @@ impl Billing {
             let _ = self.order(Order::Link(nodes.clone())).await;
             if nodes.is_empty() {
                 self.outbox_grew.notified().await;
-                pause = RETRY;
+                backoff.reset();
                 continue;
             }
             join_all(nodes.into_keys().map(|node| self.deliver_to(node))).await;
             // The least pause bounds the work when many statements arrive while a party is down.
-            let (grew, ()) = tokio::join!(timeout(pause, self.outbox_grew.notified()), sleep(RETRY));
-            pause = if grew.is_ok() { RETRY } else { DELIVERY_PAUSE_MAX.min(pause * 2) };
+            let (grew, ()) = tokio::join!(timeout(backoff.pause(), self.outbox_grew.notified()), sleep(RETRY));
+            if grew.is_ok() {
+                backoff.reset();
+            } else {
+                backoff.lengthen();
+            }
         }
     }
 

@@ -30,7 +30,10 @@ use bocage_protocol::{
     metering::{Order, Schedule},
     refusal::{Code, Refusal},
 };
-use bocage_task::blocking;
+use bocage_task::{
+    blocking,
+    internal::{attempt, restarting},
+};
 use futures::future::BoxFuture;
 use tokio::{
     sync::{Mutex, Notify},
@@ -93,8 +96,13 @@ impl Billing {
         while self.order(Order::Start(Schedule::default())).await.is_err() {
             sleep(RETRY).await;
         }
+        // Another order to start would reset the meters, so only these parts restart.
         let stored = Mutex::default();
-        tokio::join!(self.host.apps.reconcile(|cell| self.collect(cell, &stored)), self.deliver(), self.weed());
+        tokio::join!(
+            restarting(|| self.host.apps.reconcile(|cell| self.collect(cell, &stored))),
+            restarting(|| self.deliver()),
+            attempt(self.weed()),
+        );
     }
 
     async fn weed(&self) {

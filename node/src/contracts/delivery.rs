@@ -12,9 +12,9 @@ use bocage_protocol::{
     identity::Signed,
     refusal::{Code, Refusal},
 };
-use bocage_task::lock;
+use bocage_task::{internal::Interval, lock};
 use futures::{StreamExt as _, future::join_all, stream};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
     Contracts, HANDLED_AT_ONCE, LOOK_EVERY, Order,
@@ -64,13 +64,13 @@ impl Progress {
 
 impl Contracts {
     pub(super) async fn deliver_orders(&self) {
-        loop {
-            sleep(LOOK_EVERY).await;
+        let round = || async {
             let all = self.orders().await.map(|all| all.values().cloned().collect::<Vec<_>>());
             let all = all.inspect_err(|error| tracing::warn!(%error, "cannot read the orders for tenants"));
             let deliver = |orders| async move { drop(self.deliver(&orders, None).await) };
             stream::iter(all.unwrap_or_default()).for_each_concurrent(HANDLED_AT_ONCE, deliver).await;
-        }
+        };
+        Interval::every(LOOK_EVERY).after(LOOK_EVERY).run(round).await;
     }
 
     /// Returns what has become of `order`, for the apps that it concerns.

@@ -8,8 +8,8 @@ use bocage_protocol::{
     identity::Signed,
     refusal::{Code, Refusal},
 };
+use bocage_task::internal::Interval;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 use utoipa::ToSchema;
 
 use super::Contracts;
@@ -101,8 +101,7 @@ impl Contracts {
     }
 
     pub(super) async fn follow_invites(&self) {
-        sleep(super::LOOK_EVERY).await;
-        loop {
+        let round = || async {
             let all = self.invites().await.inspect_err(|error| tracing::warn!(%error, "cannot read the invites"));
             // After that no endpoint remembers a use.
             let oldest = (wall() - INVITE_LIFETIME_MAX).0;
@@ -110,8 +109,8 @@ impl Contracts {
                 all.iter().flatten().filter(|it| it.tenant_id.is_none() && !it.withdrawn && it.expires_ms > oldest);
             let open: Vec<_> = open.map(|it| it.id).collect();
             self.public.fetch_uses(&open).await;
-            sleep(ASK_EVERY).await;
-        }
+        };
+        Interval::every(ASK_EVERY).after(super::LOOK_EVERY).run(round).await;
     }
 
     /// Copies the endpoint's record of its use, which expires, into the register.

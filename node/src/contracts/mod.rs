@@ -31,8 +31,7 @@ use bocage_protocol::{
     refusal::Refusal,
     time::Timestamp,
 };
-use bocage_task::lock;
-use tokio::time::sleep;
+use bocage_task::{internal::Interval, lock};
 
 pub(crate) use self::peers::PEER_PATH;
 pub use self::{
@@ -90,14 +89,14 @@ impl Contracts {
     }
 
     async fn follow_members(&self) {
-        loop {
+        let round = || async {
             if let Ok(members) = self.members().await
                 && std::mem::replace(&mut *lock(&self.members), members.clone()) != members
             {
                 self.host.apps.changed(None);
             }
-            sleep(LOOK_EVERY).await;
-        }
+        };
+        Interval::every(LOOK_EVERY).run(round).await;
     }
 
     pub(crate) async fn members(&self) -> Result<Members, Refusal> {

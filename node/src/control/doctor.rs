@@ -1,6 +1,6 @@
 //! How a node is: how each peer is reached, why not better, what to do; its clock, certificate and disk. What is wrong is
 //! judged here, purely, from what the machine and this machine say.
-use std::{path::Path, time::Duration};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use bocage_protocol::{
     command::NodeStatus,
@@ -8,6 +8,7 @@ use bocage_protocol::{
     reach::{LinkShown, Nat, Odd, Openness, ReachShown},
     time::Timestamp,
 };
+use bocage_task::internal::Failures;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -19,6 +20,8 @@ const CLOCK_WRONG: Duration = Duration::from_secs(30);
 const EXPIRES_SOON: Duration = Duration::from_hours(30 * 24);
 /// Less free disk than this is worth a word: the store and a component or two need it.
 const DISK_LOW_BYTES: u64 = 1 << 30;
+/// A task that has failed within this time is a problem, and afterwards a warning. It exceeds the longest back-off.
+const TASK_RECOVERS_AFTER: Duration = Duration::from_mins(5);
 
 /// A diagnosis of the answering node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -139,6 +142,8 @@ pub(super) struct Checkup {
     pub(super) tcp: Vec<(String, &'static str)>,
     /// The same for the room to fail over.
     pub(super) reserves: Vec<(String, &'static str)>,
+    /// Of the daemon's background tasks, by name.
+    pub(super) task_failures: BTreeMap<&'static str, Failures>,
 }
 
 impl Checkup {
@@ -180,6 +185,14 @@ impl Checkup {
         }
         for problem in &self.volume_problems {
             find(true, format!("a volume replica is out of service: {problem}"), "check the runner's disk and log");
+        }
+        for (task, Failures { count, last }) in &self.task_failures {
+            let Some(ago) = last.map(|last| last.elapsed()) else { continue };
+            let times = if *count == 1 { "once,".into() } else { format!("{count} times, most recently") };
+            let what =
+                format!("the background task \"{task}\" has failed and restarted {times} {} s ago", ago.as_secs());
+            let advice = "this is a bug: report it with the panic from the node's log (journalctl -u bocage)";
+            find(ago < TASK_RECOVERS_AFTER, what, advice);
         }
     }
 
@@ -443,6 +456,16 @@ mod tests {
         assert!(findings[0].wrong && findings[0].what.contains("192.0.2.7"), "{findings:?}");
         assert!(findings[0].advice.contains("stop one of them"), "{findings:?}");
         assert!(!findings[1].wrong && findings[1].what.contains("192.0.2.9"), "{findings:?}");
+    }
+
+    #[test]
+    fn only_a_task_that_has_failed_is_named() {
+        let failed = Failures { count: 3, last: Some(std::time::Instant::now()) };
+        let task_failures = [("backups", failed), ("billing", Failures::default())].into();
+        let around = Around { checkup: Checkup { task_failures, ..Checkup::default() }, ..around() };
+        let findings = Health::of(&status(), reach(), around).findings;
+        assert_eq!(findings.len(), 1, "{findings:?}");
+        assert!(findings[0].wrong && findings[0].what.contains("\"backups\" has failed and restarted 3 times"));
     }
 
     #[test]

@@ -71,7 +71,7 @@ pub(super) async fn to_member(
 
 /// Answers the requests that peers forward. The transport limits each peer's streams.
 pub(super) async fn serve(router: Router, mesh: &Mesh) {
-    let Some(mut incoming) = mesh.incoming(Purpose::Control) else { return };
+    let Some(mut incoming) = mesh.acceptor(Purpose::Control) else { return };
     let mut server = hyper::server::conn::http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADERS_MAX).max_buf_size(HEADER_BYTES_MAX as usize);
     while let Some((peer, stream)) = incoming.recv().await {

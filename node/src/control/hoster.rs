@@ -108,6 +108,7 @@ pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
     Checkup {
         faults,
         reserves: Booking::of(hoster.host.apps.me, &apps).warnings(),
+        task_failures: hoster.host.apps.tasks.failures(),
         is_alone: matches!(hoster.expects_peers().await, Ok(false)),
         is_outsider: matches!(hoster.is_member().await, Ok(false)),
         lacks_quota: hoster.conditions().await.default_quota == Some(Quota::UNLIMITED),

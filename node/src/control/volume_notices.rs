@@ -8,6 +8,7 @@ use bocage_protocol::{
     codec,
     id::CellId,
 };
+use bocage_task::internal::Backoff;
 use bocage_volume::{Client, GroupId, Notice};
 use tokio::{sync::Semaphore, time::sleep};
 
@@ -52,10 +53,10 @@ async fn check_warrant(host: &Host, client: &Client, group: GroupId, warrant: &[
 
 /// A proof that the cell does not take becomes an event that names nobody.
 async fn report(host: &Arc<Host>, cell: CellId, notice: Notice) {
-    let mut pause = AGAIN;
+    let mut backoff = Backoff::new(AGAIN, PAUSE_MAX);
     while let Some(app) = host.apps.get(cell).await {
         let proof = match &notice {
-            Notice::Proof(proof) if pause < PAUSE_MAX && app.rules >= RULES_OF_INTEGRITY => proof.clone(),
+            Notice::Proof(proof) if backoff.pause() < PAUSE_MAX && app.rules >= RULES_OF_INTEGRITY => proof.clone(),
             _ => return record_incident(host, &app, Incident::VolumesDiverged).await,
         };
         match host
@@ -66,7 +67,6 @@ async fn report(host: &Arc<Host>, cell: CellId, notice: Notice) {
             Ok(()) => return,
             Err(error) => tracing::warn!(%cell, %error, "cannot commit the proof of a volume replica's fault"),
         }
-        sleep(pause).await;
-        pause *= 2;
+        backoff.wait().await;
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod reports;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use bocage_customers::Customers;
+use bocage_task::internal::Interval;
 use futures::future::OptionFuture;
 use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
 
@@ -87,11 +88,11 @@ impl CustomerService {
     }
 
     async fn measure(&self) {
-        loop {
+        let round = || async {
             let (waiting, failing) = self.customers.mail_backlog();
             self.mail_waiting.set(waiting.try_into().unwrap_or(i64::MAX));
             self.mail_failing.set(failing.try_into().unwrap_or(i64::MAX));
-            tokio::time::sleep(MEASURE_EVERY).await;
-        }
+        };
+        Interval::every(MEASURE_EVERY).run(round).await;
     }
 }

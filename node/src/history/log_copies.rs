@@ -9,11 +9,8 @@ use std::{
 };
 
 use bocage_protocol::id::{CellId, NodeId};
-use bocage_task::{blocking, lock};
-use tokio::{
-    sync::Notify,
-    time::{sleep, timeout},
-};
+use bocage_task::{blocking, internal::Interval, lock};
+use tokio::{sync::Notify, time::timeout};
 
 use super::logs;
 use crate::{apps::Host, runtime::LogLine};
@@ -53,7 +50,7 @@ impl Outbox {
     }
 
     pub(super) async fn run(&self, host: &Host) {
-        loop {
+        let round = || async {
             self.filled.notified().await;
             let (waiting, mut batches) = (std::mem::take(&mut *lock(&self.lines)), BTreeMap::<_, Vec<u8>>::new());
             for (cell, (mut lines, _)) in waiting {
@@ -70,8 +67,8 @@ impl Outbox {
             for (voter, batch) in batches {
                 send(host, voter, batch);
             }
-            sleep(PAUSE).await;
-        }
+        };
+        Interval::every(PAUSE).run(round).await;
     }
 }
 

@@ -14,8 +14,7 @@ use std::{
 };
 
 use bocage_protocol::{id::CellId, time::Timestamp};
-use bocage_task::{blocking, lock};
-use tokio::time::sleep;
+use bocage_task::{blocking, internal::Interval, lock};
 
 use super::log_copies::Outbox;
 use crate::{
@@ -49,23 +48,17 @@ struct Writer {
 pub(super) async fn run(host: &Host, output: &Arc<Logs>) {
     let writer = Arc::new(Mutex::new(Writer::new(&host.folder, output.clone())));
     let outbox = Outbox::default();
-    let write = async {
-        loop {
-            output.printed().await;
-            let writer = writer.clone();
-            outbox.add(blocking(move || lock(&writer).flush()).await);
-            sleep(FLUSH).await;
-        }
-    };
-    let sweep = async {
-        loop {
-            sleep(SWEEP).await;
-            let hosted = host.apps.all().await.iter().filter(|app| !app.is_erased()).map(|app| app.cell).collect();
-            host.meters.keep_only(&hosted);
-            let folder = host.folder.clone();
-            blocking(move || keep_only(&folder, &hosted)).await;
-        }
-    };
+    let write = Interval::every(FLUSH).run(|| async {
+        output.printed().await;
+        let writer = writer.clone();
+        outbox.add(blocking(move || lock(&writer).flush()).await);
+    });
+    let sweep = Interval::every(SWEEP).after(SWEEP).run(|| async {
+        let hosted = host.apps.all().await.iter().filter(|app| !app.is_erased()).map(|app| app.cell).collect();
+        host.meters.keep_only(&hosted);
+        let folder = host.folder.clone();
+        blocking(move || keep_only(&folder, &hosted)).await;
+    });
     tokio::join!(write, sweep, outbox.run(host));
 }
 

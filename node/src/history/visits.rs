@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use bocage_protocol::id::CellId;
-use bocage_task::{blocking, lock};
+use bocage_task::{blocking, internal::Interval, lock};
 
 use super::logs::{append, visit_paths};
 use crate::{
@@ -16,12 +16,12 @@ const ACCESS_BYTES_MAX: u64 = 2 << 20;
 const FLUSH: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(host: &Host) {
-    loop {
+    let round = || async {
         host.meters.visited.notified().await;
         let (folder, meters) = (host.folder.clone(), host.meters.clone());
         blocking(move || flush(&folder, &meters, &mut lock(&meters.filing))).await;
-        tokio::time::sleep(FLUSH).await;
-    }
+    };
+    Interval::every(FLUSH).run(round).await;
 }
 
 fn flush(folder: &Path, meters: &Meters, unchecked_bytes: &mut u64) {

@@ -12,8 +12,8 @@ use bocage_protocol::{
     codec,
     id::{CellId, ContentHash, NodeId},
 };
-use bocage_task::lock;
-use tokio::time::{Instant, sleep};
+use bocage_task::{internal::Interval, lock};
+use tokio::time::Instant;
 
 use crate::{apps::Host, settings::wall};
 
@@ -46,12 +46,7 @@ pub(super) async fn run(host: &Host) {
     let known = |app: &Description| Watched { noted: facts(app).into_keys().collect(), peers: Vec::new() };
     let apps = Mutex::new(host.apps.all().await.iter().map(|app| (app.cell, known(app))).collect());
     let witness = Witness { host, apps, links: Mutex::default() };
-    let poll = async {
-        loop {
-            sleep(POLL).await;
-            witness.poll_links();
-        }
-    };
+    let poll = Interval::every(POLL).after(POLL).run(|| async { witness.poll_links() });
     tokio::join!(host.apps.reconcile(|cell| witness.step(cell)), poll);
 }
 

@@ -74,7 +74,12 @@ pub(crate) trait Driver: Send + Sync {
         None
     }
 
-    /// The background work.
+    /// Names its background work in `doctor` and the metrics.
+    fn name(&self) -> &'static str {
+        "workloads"
+    }
+
+    /// The background work. It is called again after a panic.
     async fn run(self: Arc<Self>) {}
 }
 

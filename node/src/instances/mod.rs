@@ -30,7 +30,6 @@ use bocage_protocol::{
     io::Start,
 };
 use bocage_task::lock;
-use futures::future::join_all;
 use http::{Request, Response};
 use tokio::{sync::watch, time::timeout_at};
 
@@ -93,17 +92,19 @@ impl Instances {
         }
     }
 
-    /// The background work, with that of the drivers. It never ends.
-    pub(crate) async fn run(self: Arc<Self>, drivers: Arc<Drivers>) {
-        let of_drivers: Vec<_> = drivers.values().cloned().map(Driver::run).collect();
-        tokio::join!(
-            upkeep::run(&self.host, &drivers),
-            self.host.apps.control::<Cron>(self.clone()),
-            observer::run(&self),
-            self.host.apps.control::<DataReporter>(Arc::new(observer::Copies(drivers.clone()))),
-            self.host.keep_links(),
-            join_all(of_drivers)
-        );
+    /// Starts the background work, with that of the drivers.
+    pub(crate) fn spawn_tasks(self: &Arc<Self>, drivers: &Arc<Drivers>) {
+        let (tasks, parts) = (&self.host.apps.tasks, (self.clone(), drivers.clone()));
+        tasks.spawn("upkeep", parts.clone(), |(this, drivers)| async move { upkeep::run(&this.host, &drivers).await });
+        tasks.spawn("cron", self.clone(), |this| async move { this.host.apps.control::<Cron>(this.clone()).await });
+        tasks.spawn("health reports", self.clone(), |this| async move { observer::run(&this).await });
+        tasks.spawn("data reports", parts, |(this, drivers)| async move {
+            this.host.apps.control::<DataReporter>(Arc::new(observer::Copies(drivers))).await;
+        });
+        tasks.spawn("links", self.host.clone(), |host| async move { host.keep_links().await });
+        for driver in drivers.values() {
+            tasks.spawn(driver.name(), driver.clone(), Driver::run);
+        }
     }
 
     /// Wakes the instance if it is parked. `None`: it has no lease here.
@@ -151,10 +152,13 @@ impl Instances {
         let (wanted, orders) = watch::channel(order);
         let (serves, serving) = watch::channel(Serving::Nothing);
         slots.insert(start.instance, Slot { wanted, serving });
-        tokio::spawn(
-            Supervisor::new(self.host.clone(), drivers.clone(), self.starts.clone(), &start, activator, serves)
-                .run(orders),
-        );
+        let parts = (self.host.clone(), drivers.clone(), self.starts.clone(), activator, serves, orders);
+        self.host.apps.tasks.spawn("instances", parts, |(host, drivers, starts, activator, serves, orders)| {
+            // After a panic, it adopts what still runs, as after a restart of the daemon.
+            serves.send_replace(Serving::Nothing);
+            let start = orders.borrow().start.clone();
+            Supervisor::new(host, drivers, starts, &start, activator, serves).run(orders)
+        });
     }
 
     fn park(&self, instance: InstanceId, generation: u64) {

@@ -115,7 +115,7 @@ impl Connections {
 
     /// Serves the sessions that peers open, until the transport stops.
     pub(crate) async fn run(self: Arc<Self>) {
-        let Some(mut incoming) = self.host.mesh.incoming_sessions() else { return };
+        let Some(mut incoming) = self.host.mesh.session_acceptor() else { return };
         while let Some((peer, stream)) = incoming.recv().await {
             self.serve_session(peer, Box::new(stream));
         }

@@ -35,7 +35,7 @@ use bocage_protocol::{
     capacity::Capabilities,
     id::{CellId, MeshId},
 };
-use bocage_task::lock;
+use bocage_task::{internal::Interval, lock};
 use futures::future::OptionFuture;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge},
@@ -136,14 +136,17 @@ impl Public {
     }
 
     async fn resolve_addresses(&self) {
-        while !self.setup.public.addresses.is_empty() {
+        if self.setup.public.addresses.is_empty() {
+            return;
+        }
+        let round = || async {
             for name in &self.setup.public.addresses {
                 match tokio::net::lookup_host((name.as_str(), 0)).await {
                     Ok(found) => drop(lock(&self.addresses).insert(name.clone(), found.map(|it| it.ip()).collect())),
                     Err(error) => tracing::warn!(%error, name, "cannot resolve a name in public.addresses"),
                 }
             }
-            tokio::time::sleep(RESOLVE_AGAIN).await;
-        }
+        };
+        Interval::every(RESOLVE_AGAIN).run(round).await;
     }
 }

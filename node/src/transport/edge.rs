@@ -17,7 +17,7 @@ impl Peers for Mesh {
     }
 
     fn accept(&self) -> BoxStream<'static, Box<dyn PeerStream>> {
-        let Some(mut incoming) = self.incoming(Purpose::Http) else { return stream::empty().boxed() };
+        let Some(mut incoming) = self.acceptor(Purpose::Http) else { return stream::empty().boxed() };
         stream::poll_fn(move |cx| incoming.poll_recv(cx)).map(|(_, stream)| Box::new(stream) as _).boxed()
     }
 

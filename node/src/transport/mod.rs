@@ -59,6 +59,7 @@ mod quota;
 mod pulse;
 mod peer;
 mod metrics;
+mod acceptor;
 mod edge;
 mod control;
 mod credit;
@@ -360,10 +361,6 @@ impl Mesh {
         self.open_kind(peer, Kind::Session).await
     }
 
-    pub(crate) fn incoming_sessions(&self) -> Option<mpsc::Receiver<Incoming>> {
-        bocage_task::lock(&self.0.incoming).session.take()
-    }
-
     async fn open_kind(&self, peer: NodeId, kind: Kind) -> Result<MeshStream, OpenError> {
         let link = self.0.links.of(peer).ok_or(OpenError::NoLink(peer))?;
         let primary = link.primary();
@@ -376,16 +373,7 @@ impl Mesh {
     /// The streams of one purpose that peers open. `None` when somebody else took them already.
     #[must_use]
     pub fn incoming(&self, purpose: Purpose) -> Option<mpsc::Receiver<Incoming>> {
-        let mut incoming = self.0.incoming.lock().unwrap_or_else(PoisonError::into_inner);
-        match purpose {
-            Purpose::Http => incoming.http.take(),
-            Purpose::Content => incoming.content.take(),
-            Purpose::Logs => incoming.logs.take(),
-            Purpose::Control => incoming.control.take(),
-            Purpose::Volume => incoming.volume.take(),
-            Purpose::Tunnel => incoming.tunnel.take(),
-            Purpose::Bucket => incoming.bucket.take(),
-        }
+        bocage_task::lock(&self.0.incoming).of(purpose).take()
     }
 
     /// Pings this peer every 250 ms while the guard is alive.

@@ -481,8 +481,10 @@ async fn the_round_trip_is_measured() {
 async fn a_stream_carries_bytes_both_ways_and_breaks_with_its_link() {
     let (mut one, mut two) = (peer(1, &[]).await, peer(2, &[QUIC]).await);
     linked(&mut one, &mut two).await;
-    let mut incoming = two.mesh.incoming(Purpose::Http).unwrap();
+    let failed_task = two.mesh.acceptor(Purpose::Http).unwrap();
     assert!(two.mesh.incoming(Purpose::Http).is_none(), "they go to one taker");
+    drop(failed_task);
+    let mut incoming = two.mesh.acceptor(Purpose::Http).expect("a restarted task gets the queue again");
     let mut here = one.mesh.open(two.node(), Purpose::Http).await.unwrap();
     here.write_all(b"GET /").await.unwrap();
     here.flush().await.unwrap();

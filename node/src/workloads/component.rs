@@ -87,6 +87,10 @@ impl Driver for Components {
         Ok(Box::new(Release { components: self, start, content }))
     }
 
+    fn name(&self) -> &'static str {
+        "components"
+    }
+
     async fn run(self: Arc<Self>) {
         loop {
             tokio::time::sleep(READINGS_EVERY).await;

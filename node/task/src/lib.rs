@@ -1,8 +1,10 @@
-//! How the tasks of every server lock, block, accept connections and limit rates.
+//! How the tasks of every server lock, block, accept connections, limit rates and restart.
 #![forbid(unsafe_code)]
 
 pub mod bridge;
 pub mod pace;
+#[doc(hidden)]
+pub mod internal;
 
 use std::{
     io,

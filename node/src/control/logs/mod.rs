@@ -223,7 +223,7 @@ async fn of_peer(mesh: &Mesh, host: NodeId, asked: &Blob, follow: bool, lines: &
 
 /// Answers peers that ask for an app's lines.
 pub async fn serve_peers(control: Arc<Control>) {
-    let Some(mut incoming) = control.mesh.incoming(Purpose::Logs) else { return };
+    let Some(mut incoming) = control.mesh.acceptor(Purpose::Logs) else { return };
     while let Some((from, stream)) = incoming.recv().await {
         let control = Arc::clone(&control);
         tokio::spawn(async move {

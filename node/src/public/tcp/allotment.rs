@@ -9,9 +9,8 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::NodeId,
 };
-use bocage_task::{blocking, lock};
+use bocage_task::{blocking, internal::Interval, lock};
 use futures::future::join_all;
-use tokio::time::sleep;
 
 use crate::{
     apps::Executor,
@@ -51,8 +50,7 @@ impl Executor<Allotter> for Public {
 impl Public {
     /// Frees the ports that apps have given up. It never ends.
     pub(super) async fn review_ports(&self, range: &RangeInclusive<u16>) {
-        sleep(FIRST_REVIEW).await;
-        loop {
+        let round = || async {
             let review = async {
                 for cell in self.compare_claims(range).await?.apps() {
                     let app = self.host.apps.current(cell).await;
@@ -63,8 +61,8 @@ impl Public {
             if let Err(error) = review.await {
                 tracing::warn!(%error, "cannot update {FILE}");
             }
-            sleep(REVIEW_EVERY).await;
-        }
+        };
+        Interval::every(REVIEW_EVERY).after(FIRST_REVIEW).run(round).await;
     }
 
     pub(in crate::public) async fn claim(&self, range: &RangeInclusive<u16>) -> Claim {

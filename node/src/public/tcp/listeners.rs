@@ -87,9 +87,9 @@ impl Public {
     }
 
     fn listen(&self, edge: Arc<TcpEdge>, port: u16, owner: Owner) -> Listener {
-        let ((report, status), address, mut leaving) =
-            (watch::channel(Status::Binding), self.tcp_address(), self.leaving.clone());
-        tokio::spawn(async move {
+        let ((report, status), address) = (watch::channel(Status::Binding), self.tcp_address());
+        let parts = (edge, report, self.leaving.clone());
+        self.host.apps.tasks.spawn("TCP listeners", parts, move |(edge, report, mut leaving)| async move {
             let serve = async {
                 let listener = loop {
                     report.send_replace(match TcpListener::bind((address, port)).await {

@@ -19,7 +19,7 @@ use bocage_s3::{
     error::unavailable,
     shards::{Id, ShardMessage, ShardStore},
 };
-use bocage_task::{blocking, lock};
+use bocage_task::{blocking, internal::Backoff, lock};
 use futures::future::join_all;
 use tokio::{
     sync::Notify,
@@ -83,7 +83,8 @@ pub(super) async fn run(buckets: &Arc<Buckets>) {
     if let Ok(mut entries) = tokio::fs::read_dir(buckets.host.folder.join("shards")).await {
         while let Ok(Some(entry)) = entries.next_entry().await {
             let Ok(cell) = entry.file_name().to_string_lossy().parse() else { continue };
-            if let Err(error) = buckets.open_holding(cell).await {
+            let is_open = lock(&buckets.holdings).contains_key(&cell);
+            if !is_open && let Err(error) = buckets.open_holding(cell).await {
                 tracing::warn!(%cell, %error, "cannot open a bucket's shards");
             }
         }
@@ -180,8 +181,10 @@ impl Buckets {
         let new = || {
             let (reviewed, due, work) = Default::default();
             let holding = Arc::new(Holding { store, known, reviewed, due, work });
-            let work = self.clone().keep_holding(cell, holding.clone());
-            *lock(&holding.work) = Some(AbortOnDropHandle::new(tokio::spawn(work)));
+            let parts = (self.clone(), holding.clone());
+            let work =
+                self.host.apps.tasks.spawn("shards", parts, move |(this, holding)| this.keep_holding(cell, holding));
+            *lock(&holding.work) = Some(AbortOnDropHandle::new(work));
             holding
         };
         let holding = lock(&self.holdings).entry(cell).or_insert_with(new).clone();
@@ -193,12 +196,16 @@ impl Buckets {
         Box::pin(async move {
             let reviews = async {
                 let [least, unsettled, most] = REVIEW_PAUSES;
-                let mut pause = least;
+                let mut backoff = Backoff::new(least, unsettled);
                 loop {
                     let is_settled = self.review(cell, &holding, None).await;
-                    pause = if is_settled { least } else { unsettled.min(pause * 2) };
+                    if is_settled {
+                        backoff.reset();
+                    } else {
+                        backoff.lengthen();
+                    }
                     sleep(least).await;
-                    let _ = timeout(if is_settled { most } else { pause }, holding.due.notified()).await;
+                    let _ = timeout(if is_settled { most } else { backoff.pause() }, holding.due.notified()).await;
                 }
             };
             let scrubs = async {

@@ -13,7 +13,7 @@ use bocage_s3::{Credential, Endpoint, Filling, Gateway, Limits, Rights, error};
 use bocage_task::lock;
 use http::{Request, Response};
 use tokio::sync::broadcast;
-use tokio_util::task::AbortOnDropHandle;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
     Buckets,
@@ -38,7 +38,14 @@ pub(super) struct Instance {
     keys: Keys,
     rights: Arc<BTreeMap<String, Rights>>,
     endpoint: Arc<Endpoint>,
-    work: Arc<AbortOnDropHandle<()>>,
+    work: Arc<Work>,
+}
+
+/// The gateway's background task.
+struct Work {
+    _task: AbortOnDropHandle<()>,
+    /// By a panic. The supervisor then starts the instance with a new gateway.
+    ended: CancellationToken,
 }
 
 pub(super) struct Release {
@@ -54,9 +61,14 @@ impl Prepared for Release {
     }
 }
 
+#[async_trait]
 impl Running for Instance {
     fn serve(&self, request: Request<Body>, _: RequestContext) -> Served<'_> {
         Box::pin(async { Ok(self.answer(request).await) })
+    }
+
+    async fn ended(&self) {
+        self.work.ended.cancelled().await;
     }
 }
 
@@ -66,14 +78,20 @@ impl Instance {
         let secrets = open_secrets(start, &buckets.host.apps.keys)?;
         let Keyring { keys, linked, rights } = Keyring::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
         lock(&buckets.apps).entry(app.cell).or_insert_with(|| app.clone());
-        let running = buckets.instance(app.cell).filter(|it| it.id == start.instance);
+        let running = buckets.instance(app.cell).filter(|it| it.id == start.instance && !it.work.ended.is_cancelled());
         let (gateway, work) = if let Some(running) = running {
             (running.gateway.clone(), running.work.clone())
         } else {
             let cell = Cell::new(buckets, app, Some((start.instance, start.generation)));
             let (gateway, work) = Gateway::new(cell, dedicated(app).map(Into::into));
             let warnings = record_warnings(buckets.host.clone(), app.cell, gateway.warnings());
-            (gateway, Arc::new(AbortOnDropHandle::new(tokio::spawn(async { _ = tokio::join!(work, warnings) }))))
+            let ended = CancellationToken::new();
+            let running = ended.clone().drop_guard();
+            let task = buckets.host.apps.tasks.spawn_once("bucket gateways", async move {
+                let _running = running;
+                tokio::join!(work, warnings);
+            });
+            (gateway, Arc::new(Work { _task: AbortOnDropHandle::new(task), ended }))
         };
         let endpoint = Arc::new(Endpoint {
             owner: app.tenant.to_string(),

@@ -155,6 +155,10 @@ impl Driver for Buckets {
         Some(Duration::from_mins(1))
     }
 
+    fn name(&self) -> &'static str {
+        "buckets"
+    }
+
     async fn run(self: Arc<Self>) {
         let reports = self.host.apps.control::<ShardReporter>(self.clone());
         tokio::join!(replicas::run(&self), holding::run(&self), peers::serve(&self), reports);

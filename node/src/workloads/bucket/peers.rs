@@ -83,7 +83,7 @@ pub(super) enum Request {
 pub(super) struct Lane(pub(super) Mesh);
 
 pub(super) async fn serve(buckets: &Arc<Buckets>) {
-    let Some(mut incoming) = buckets.host.mesh.incoming(Purpose::Bucket) else { return };
+    let Some(mut incoming) = buckets.host.mesh.acceptor(Purpose::Bucket) else { return };
     let mut server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
     server
         .max_concurrent_streams(STREAMS_MAX)

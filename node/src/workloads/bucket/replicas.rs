@@ -31,7 +31,8 @@ pub(super) struct Held {
     replica: Arc<Replica>,
     roles: Roles,
     layout: Option<Layout>,
-    _work: AbortOnDropHandle<()>,
+    /// It finishes only by a panic. The replica is then opened again.
+    work: AbortOnDropHandle<()>,
 }
 
 /// The members and gateways. When they change, a write may have missed this replica without its being told.
@@ -168,6 +169,7 @@ impl Buckets {
     async fn keep_replica(self: &Arc<Self>, app: &Description) -> bocage_s3::Result {
         let (room, roles) = (self.room_for(app).await, Roles::of(app));
         let layout = layout_of(app, self.host.apps.me);
+        lock(&self.replicas).retain(|cell, held| *cell != app.cell || !held.work.is_finished());
         if let Some(held) = lock(&self.replicas).get_mut(&app.cell) {
             held.replica.set_limit(room);
             if std::mem::replace(&mut held.roles, roles) != held.roles {
@@ -190,10 +192,9 @@ impl Buckets {
                 host.apps.changed(Some(cell));
             }
         };
-        let work = async { _ = tokio::join!(work, reports) };
+        let work = self.host.apps.tasks.spawn_once("bucket replicas", async { _ = tokio::join!(work, reports) });
         replica.set_limit(room);
-        lock(&self.replicas)
-            .insert(app.cell, Held { replica, roles, layout, _work: AbortOnDropHandle::new(tokio::spawn(work)) });
+        lock(&self.replicas).insert(app.cell, Held { replica, roles, layout, work: AbortOnDropHandle::new(work) });
         Ok(())
     }
 

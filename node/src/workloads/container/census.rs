@@ -7,10 +7,8 @@ use std::{
 
 use bocage_container::{Client, PodReport, ServiceState, ServiceStatus};
 use bocage_protocol::cell::rollout::{Severity, Trouble};
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use bocage_task::internal::Interval;
+use tokio::{sync::watch, time::timeout};
 
 const POLL: Duration = Duration::from_secs(2);
 /// The pods of a runner that takes longer to list them count as down.
@@ -28,13 +26,13 @@ pub(crate) struct Census {
 }
 
 pub(super) async fn run(client: &Client, census: &watch::Sender<Census>) {
-    loop {
+    let round = || async {
         let asked = Instant::now();
         let pods = timeout(LIST_MAX, client.report()).await.ok().and_then(Result::ok);
         let pods = pods.map(|all| all.into_iter().map(|it| (it.status.pod.clone(), it)).collect());
         census.send_modify(|it| it.update(asked, pods));
-        sleep(POLL).await;
-    }
+    };
+    Interval::every(POLL).run(round).await;
 }
 
 impl Census {

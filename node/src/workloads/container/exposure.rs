@@ -74,9 +74,7 @@ impl Exposure {
             }
             upstreams.insert(target, upstream);
         }
-        let this = Arc::new(Self { zone, routes, ingress, upstreams, tcp: tcp.into(), dialler });
-        tokio::spawn(Self::keep_probing(Arc::downgrade(&this)));
-        this
+        Arc::new(Self { zone, routes, ingress, upstreams, tcp: tcp.into(), dialler })
     }
 
     pub(super) fn serve(&self, mut request: Request<Body>) -> Served<'_> {
@@ -166,7 +164,7 @@ impl Exposure {
         }
     }
 
-    async fn keep_probing(this: Weak<Self>) {
+    pub(super) async fn keep_probing(this: Weak<Self>) {
         loop {
             sleep(PROBE_EVERY).await;
             let Some(this) = this.upgrade() else { return };

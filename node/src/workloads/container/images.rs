@@ -7,11 +7,14 @@ use bocage_protocol::{
     cell::{Description, Workload},
     resources::Resources,
 };
+use bocage_task::internal::Interval;
 use bocage_workload::{APP_BYTES_MAX, APP_FILE, App, Digest, OPTIONS_FILE, Options};
 use tokio::io::AsyncReadExt as _;
 
 use super::{Containers, Runner};
 use crate::{apps::Host, instances::driver::Failed, trees::Trees};
+
+const COLLECT_EVERY: Duration = Duration::from_hours(1);
 
 pub(crate) async fn description(trees: &Trees, app: &Description, workload: &Workload) -> Result<App, Failed> {
     App::decode(&read(trees, app, workload, APP_FILE).await?).map_err(|error| Failed::app(error.0))
@@ -72,12 +75,12 @@ pub(super) async fn unpack(
 
 /// Has the runner delete the layers that no current release uses.
 pub(super) async fn collect_garbage(host: &Host, runner: &Runner) {
-    loop {
-        tokio::time::sleep(Duration::from_hours(1)).await;
+    let round = || async {
         if let Err(error) = runner.pods.retain_layers(layers_in_use(host).await).await {
             tracing::warn!(%error, "cannot delete unused layers");
         }
-    }
+    };
+    Interval::every(COLLECT_EVERY).after(COLLECT_EVERY).run(round).await;
 }
 
 pub(super) async fn layers_in_use(host: &Host) -> Vec<(String, Digest)> {

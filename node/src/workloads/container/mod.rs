@@ -190,6 +190,10 @@ impl Driver for Containers {
         Some(Missing { capabilities, is_down: provided.is_none() || has_volumes != serves_volumes })
     }
 
+    fn name(&self) -> &'static str {
+        "containers"
+    }
+
     async fn run(self: Arc<Self>) {
         if let Some(runner) = &self.runner {
             tokio::join!(

@@ -20,6 +20,7 @@ use bocage_protocol::{
     placement::Job,
     time::Timestamp,
 };
+use bocage_task::internal::Tasks;
 use bocage_workload::Ingress;
 use futures::{FutureExt as _, StreamExt as _};
 use http::Request;
@@ -97,6 +98,7 @@ pub(crate) struct Pod {
     client: Client,
     retiring: Retiring,
     liveness: Liveness,
+    tasks: Tasks,
     census: watch::Receiver<Census>,
 }
 
@@ -115,22 +117,30 @@ impl Pod {
             client,
             retiring,
             liveness: runner.liveness.clone(),
+            tasks: containers.host.apps.tasks.clone(),
             census: runner.census.subscribe(),
         });
-        tokio::spawn(pod.clone().copy_logs(containers.host.logs.clone()));
-        tokio::spawn(super::private::serve(
-            containers.connections.clone(),
-            pod.client.clone(),
-            pod.label.instance(),
-            Arc::downgrade(&pod),
-        ));
-        let meters = containers.host.meters.clone();
-        tokio::spawn(super::traffic::follow(meters, pod.client.clone(), pod.label.cell, Arc::downgrade(&pod)));
-        if pod.label.serves_http() || pod.label.url_owner().is_some() {
-            let (client, name) = (pod.client.clone(), pod.name.clone());
-            tokio::spawn(containers.clone().serve_hairpins(client, pod.label.cell, name, Arc::downgrade(&pod)));
-        }
+        pod.spawn_tasks(containers);
         pod
+    }
+
+    fn spawn_tasks(self: &Arc<Self>, containers: &Arc<Containers>) {
+        let (host, instance) = (&containers.host, self.label.instance());
+        let (tasks, parts) = (&self.tasks, (containers.clone(), self.client.clone(), Arc::downgrade(self)));
+        tasks.spawn("pod logs", (self.clone(), host.logs.clone()), |(pod, logs)| pod.copy_logs(logs));
+        tasks.spawn("pod ports", Arc::downgrade(&self.exposure), Exposure::keep_probing);
+        tasks.spawn("private network", parts.clone(), move |(containers, client, pod)| {
+            super::private::serve(containers.connections.clone(), client, instance, pod)
+        });
+        tasks.spawn("pod traffic", parts.clone(), move |(containers, client, pod)| {
+            super::traffic::follow(containers.host.meters.clone(), client, instance.cell, pod)
+        });
+        if self.label.serves_http() || self.label.url_owner().is_some() {
+            let name = self.name.clone();
+            tasks.spawn("hairpins", parts, move |(containers, client, pod)| {
+                containers.serve_hairpins(client, instance.cell, name.clone(), pod)
+            });
+        }
     }
 
     async fn copy_logs(self: Arc<Self>, logs: Arc<Logs>) {
@@ -149,8 +159,8 @@ impl Pod {
 
     /// Serves the pod's connections to its tenant's buckets, for as long as anything else holds the pod.
     pub(super) fn attach(self: &Arc<Self>, buckets: Arc<Buckets>, tenant: TenantId) {
-        let (client, name, pod) = (self.client.clone(), self.name.clone(), Arc::downgrade(self));
-        tokio::spawn(async move {
+        let parts = (buckets, self.client.clone(), self.name.clone(), Arc::downgrade(self));
+        self.tasks.spawn("attached buckets", parts, move |(buckets, client, name, pod)| async move {
             while pod.strong_count() > 0 {
                 match client.accept(&name).await {
                     Ok(stream) => buckets.serve_attached(tenant, stream),

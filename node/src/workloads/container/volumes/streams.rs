@@ -30,7 +30,7 @@ impl Volumes {
     }
 
     pub(super) async fn accept(&self) {
-        let Some(mut incoming) = self.host.mesh.incoming(Purpose::Volume) else { return };
+        let Some(mut incoming) = self.host.mesh.acceptor(Purpose::Volume) else { return };
         while let Some((peer, mut remote)) = incoming.recv().await {
             let client = self.client.clone();
             tokio::spawn(async move {

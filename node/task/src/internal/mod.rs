@@ -1,0 +1,9 @@
+//! For Bocage's own crates. It may change in any release.
+
+mod supervision;
+mod schedule;
+
+pub use self::{
+    schedule::{Backoff, Interval},
+    supervision::{Failures, Tasks, attempt, restarting, spawn_part},
+};
