@@ -23,7 +23,8 @@ fn every_released_subcommand_keeps_its_flags() {
             .out
             .lines()
             .flat_map(|line| line.split_whitespace().take_while(|word| word.starts_with('-')))
-            .map(|flag| flag.trim_end_matches([',', '.']))
+            // What follows the name is punctuation, or an optional value as in `--flag[=<BOOL>]`.
+            .filter_map(|word| word.split([',', '.', '[']).next())
             .collect();
         for flag in flags.as_array().unwrap() {
             assert!(declared.contains(&flag.as_str().unwrap()), "{command} has lost {flag}:\n{}", help.out);
