@@ -1,5 +1,5 @@
 //! Evidence, app records, stored logs and webhook URLs. No mutation may yield a history that nobody signed.
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use bocage_node::history::{
     evidence::{self, Proof, Report},
@@ -10,6 +10,7 @@ use bocage_protocol::{
         Action, Controller as _, View, certificates::Certificates, cron, failure, health::Journal,
         release_command::ReleaseCommand, rollout::Judge, webhook,
     },
+    capacity::Capabilities,
     cell::{
         Annotation, Description, State,
         fixture::{genesis, hosts},
@@ -17,6 +18,7 @@ use bocage_protocol::{
         state::RULES_MAX,
     },
     codec,
+    internal::{Domains, Ledger, Obstacle, Promise, Reserve, Successor, Waits, Wanted},
     manifest::{Manifest, webhook_url},
     time::Now,
 };
@@ -41,6 +43,7 @@ static SIGNED: LazyLock<(Proof, Report)> = LazyLock::new(|| {
 
 fn run(bytes: &[u8]) {
     read_records(bytes);
+    read_reserves(bytes);
     let bare = codec::decode::<Proof>("proof", bytes).ok().and_then(|proof| proof.verify().ok());
     for report in bare.into_iter().chain(evidence::read_file(bytes)) {
         assert_eq!(Report { signers: SIGNED.1.signers.clone(), ..report }, SIGNED.1);
@@ -78,11 +81,42 @@ fn read_records(bytes: &[u8]) {
     assert!(all.failures.iter().all(|(name, failure)| all.due(name) >= failure.retry));
 }
 
+/// A container app whose first member runs it.
+static CONTAINER: LazyLock<Description> = LazyLock::new(|| {
+    let mut app = State::found(&genesis(&hosts(3))).expect("three nodes can create it").description();
+    app.policy.needs = Some(Capabilities::AMD64);
+    app
+});
+
+/// A promise binds only the voter that wrote it, and a reserve in an offer overflows no sum.
+fn read_reserves(bytes: &[u8]) {
+    let mut app = CONTAINER.clone();
+    let [author, other] = [1, 2].map(|index| app.members[index].node);
+    for key in [Promise::KEY, "waits/1"] {
+        let annotation = Annotation { version: 1, by: author, value: bytes.into() };
+        app.hosting.get_or_insert_default().annotations.insert(key.into(), annotation);
+    }
+    assert!(Successor::of(&app).is_none_or(|successor| successor.node == author));
+    let _ = Obstacle::summary(Waits::of(&app).for_a(Wanted::Successor).map(|wait| (wait.obstacle, wait.at.named())));
+    let (app, member) = (Arc::new(app), &CONTAINER.members[0]);
+    assert_eq!(Ledger::of(other, [&app]).promises().count(), 0);
+    let own = Ledger::of(author, [&app]).reserve();
+    if let Ok(published) = codec::decode::<Reserve>("reserve", bytes) {
+        let domains = Domains::new(member.operator, member.jurisdiction, &member.site);
+        assert!(published.merged(&own).total_with(domains, &app.policy.instance).covers(&own.total()));
+    }
+}
+
 fn seeds() -> Vec<(String, Vec<u8>)> {
     let (proof, report) = &*SIGNED;
     let instance = serde_json::json!({ "cell": report.cell, "number": 1 });
     let line = serde_json::json!({ "at": 1, "instance": instance, "release": 1, "stream": "stdout", "text": "a" });
+    let promise = Promise::wanted_by(&CONTAINER).expect("it has one instance");
+    let mut reserve = Reserve::default();
+    reserve.add(promise.domains, &promise.size);
     vec![
+        ("promise".into(), codec::encode(&Some(promise)).to_vec()),
+        ("reserve".into(), codec::encode(&reserve).to_vec()),
         ("proof".into(), codec::encode(proof).to_vec()),
         ("file".into(), evidence::write_file(proof, report).into()),
         ("rollout".into(), codec::encode(&Rollout::default()).to_vec()),

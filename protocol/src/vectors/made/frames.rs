@@ -15,6 +15,7 @@ use crate::{
     frame::{Frame, Hello},
     id::{CellId, ContentHash, DiskId, InstanceId, ReplicaId, RequestId, TraceId},
     identity::Signed,
+    internal::{Domains, without_cpu},
     membership::{self, Contact, Parcel, Sums},
     reach,
     record::{BUCKETS, Header, Kind, Known, Order, Settled, Shared, Subject, Tier},
@@ -24,6 +25,20 @@ use crate::{
     store::LogEntry,
     wire::{WIRE_NEWEST, WIRE_OLDEST},
 };
+
+fn grant_to_successor(state: &State) -> Frame {
+    let writer = state.members().next().expect("a cell has members");
+    let domains = Domains::new(writer.operator, writer.jurisdiction, &writer.site);
+    let app = format!("guestbook {}", hex(&codec::encode(&(domains, without_cpu(&state.policy().instance)))));
+    assert_eq!(birth::Creation::read(&app).succession.map(|succession| succession.domains), Some(domains));
+    Frame::Birth(birth::Message::Grant {
+        context: context(),
+        purpose: ContentHash::of(b"plan"),
+        tenant: state.tenant_id(),
+        roles: vec![(Role::Vote, state.policy().replica)],
+        app: Some(app),
+    })
+}
 
 /// Every frame, in every version.
 pub(super) fn frames() -> Value {
@@ -338,6 +353,7 @@ fn every_frame() -> Vec<(&'static str, Frame)> {
                 app: Some("guestbook".to_owned()),
             }),
         ),
+        ("Birth Grant, for a new app and as its successor", grant_to_successor(&state)),
         ("Birth Granted", Frame::Birth(birth::Message::Granted { request: RequestId(42), result: Ok(vec![grant]) })),
         ("Birth Granted, no", Frame::Birth(birth::Message::Granted { request: RequestId(42), result: Err(refusal) })),
         (
