@@ -40,7 +40,7 @@ impl Allowance {
             let free = offer.map(|(total, used)| total.less(&used.less(&growth).plus(kept)));
             if let Some(obstacle) = free.and_then(|free| Obstacle::of_room(&free, &growth)) {
                 return Err(format!(
-                    "this node has no room for {wanted}, {obstacle}: ask for less, or stop the app and deploy again"
+                    "this node has no room for {wanted}, {obstacle}: ask for less, or ask its hoster to offer more"
                 ));
             }
         }

@@ -357,8 +357,8 @@ impl Sponsor {
             self.declines.note(operator, now.instant);
         }
         let unreliable = self.declines.unreliable(now.instant).chain(project.declined.iter().copied()).collect();
-        let steering =
-            placement::Steering { shares: &self.shares, unreliable: &unreliable, rebalances: project.rebalances() };
+        let rebalances = project.rebalances().filter(|_| !project.makes_room());
+        let steering = placement::Steering { shares: &self.shares, unreliable: &unreliable, rebalances };
         let plan = match project.plan(now, self.placing.as_deref(), steering) {
             Ok(plan) => plan,
             Err(_) if project.pass_over() => return self.gather(now, id),

@@ -96,9 +96,8 @@ impl Node {
         if !is_urgent {
             return Room::Outside(self.kept_reserve());
         }
-        let is_promised = self.reserves.owed(|other, _| other == cell) != Resources::default();
-        let is_due = |other, writer| !is_promised && self.is_gone(writer) && !self.host.has_granted(now.instant, other);
-        Room::Reserved { owed: self.reserves.owed(is_due) }
+        let has_grant = |other| self.host.has_granted(now.instant, other);
+        Room::Reserved { owed: self.reserves.owed(cell, |node| self.is_gone(node), has_grant) }
     }
 
     fn is_failover(&self, from: NodeId, cell: CellId, size: &Resources) -> bool {

@@ -9,7 +9,7 @@ use crate::{
     capacity::{Capabilities, Terms},
     cell::Description,
     id::{CellId, NodeId, OperatorId},
-    internal::{Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, needs_successor},
+    internal::{Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, Waits, Wanted, needs_successor},
     resources::Resources,
 };
 
@@ -37,6 +37,8 @@ pub(super) struct App {
     pub(super) description: Arc<Description>,
     pub(super) wanted: Option<Promise>,
     pub(super) successor: Option<Successor>,
+    /// It is down, and its leader has found no voter that would run it.
+    pub(super) is_stranded: bool,
     /// The record holds a promise of this node, in force or not.
     pub(super) is_signed_here: bool,
     price_limit: Option<InstanceBudget>,
@@ -123,6 +125,9 @@ impl App {
             description: Arc::clone(app),
             wanted: Promise::wanted_by(app),
             successor: Successor::of(app),
+            is_stranded: app.leases.is_empty()
+                && Successor::is_needed_by(app)
+                && Waits::of(app).for_a(Wanted::Instance).next().is_some(),
             is_signed_here,
             price_limit: InstanceBudget::limit_of(app),
             is_unfit: is_broken || is_evicted,

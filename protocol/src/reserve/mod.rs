@@ -132,9 +132,24 @@ impl Reserves {
         })
     }
 
-    /// What even a failover or repair must leave free: the room of the promises that are `due`.
-    pub(crate) fn owed(&self, is_due: impl Fn(CellId, NodeId) -> bool) -> Resources {
-        let due = self.ledger.promises().filter(|(cell, promise)| is_due(*cell, promise.writer));
+    /// What a failover or repair of `cell` must leave free, unless that was promised too: the room of the promises that
+    /// are about to be used and have no grant yet.
+    pub(crate) fn owed(
+        &self,
+        cell: CellId,
+        is_gone: impl Fn(NodeId) -> bool,
+        has_grant: impl Fn(CellId) -> bool,
+    ) -> Resources {
+        if self.ledger.promises().any(|(promised, _)| promised == cell) {
+            return Resources::default();
+        }
+        // A runner's failure reaches each of its apps' cells at another moment.
+        let asker = self.ledger.apps.get(&cell).and_then(|app| app.wanted);
+        let is_due = |(other, promise): &(CellId, Promise)| {
+            asker.is_some_and(|asker| asker.writer == promise.writer)
+                || is_failover(&self.ledger.apps[other].description, &is_gone)
+        };
+        let due = self.ledger.promises().filter(is_due).filter(|(other, _)| !has_grant(*other));
         due.fold(Resources::default(), |sum, (_, promise)| sum.plus(&promise.size))
     }
 
@@ -199,11 +214,11 @@ impl Reserves {
         verdict: &Verdict,
         mesh: impl FnOnce() -> MeshView,
     ) -> Option<Step> {
-        let is_overdue = |(cell, stance): (&CellId, &Stance)| {
-            matches!(stance, Stance::Refuses(_)) && self.recent(now, *cell).vacant_for >= relief::REPLICA_AFTER
+        let is_overdue = |(cell, app): (&CellId, &App)| {
+            verdict.fails(app) && self.recent(now, *cell).vacant_for >= relief::REPLICA_AFTER
         };
         // A node without an offer is being emptied anyway.
-        if node.terms.is_none() || !verdict.stances.iter().any(is_overdue) {
+        if node.terms.is_none() || !self.ledger.apps.iter().any(is_overdue) {
             return None;
         }
         if now < self.relief_due {

@@ -1,4 +1,4 @@
-//! What a node gives up when an app stays without a successor, although another node has room.
+//! What a node gives up when an app stays without a successor or an instance, although another node has room.
 //!
 //! A standby's replica goes first, because the app does not notice that. Moving a writer restarts its app, so it comes
 //! later, and only if it lets more apps have a successor than before.
@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use super::{
     ledger::{App, Ledger},
-    review::{Conditions, Recent, Stance, Verdict},
+    review::{Conditions, Recent, Verdict},
 };
 use crate::{
     capacity::Capabilities,
-    cell::{Cause, Description, Objection, Placement},
+    cell::{Cause, Description, Member, Objection, Placement},
     id::{CellId, NodeId},
     internal::{Domains, InstanceBudget, Obstacle},
+    placement::Grade,
     resources::Resources,
     shares::{MeshView, Reporter},
 };
@@ -35,8 +36,7 @@ pub(super) fn moves(
     mesh: &MeshView,
 ) -> Vec<(CellId, Objection)> {
     let refused = |after: Duration| {
-        let is_refused = |cell: CellId| matches!(verdict.stance(cell), Stance::Refuses(_));
-        let apps = ledger.apps.iter().filter(|(cell, _)| is_refused(**cell) && recent(**cell).vacant_for >= after);
+        let apps = ledger.apps.iter().filter(|(cell, app)| verdict.fails(app) && recent(**cell).vacant_for >= after);
         apps.map(|(_, app)| app).collect::<Vec<_>>()
     };
     let replicas = refused(REPLICA_AFTER).into_iter().filter_map(|app| {
@@ -53,18 +53,27 @@ pub(super) fn moves(
     replicas.chain(writers).map(|(cell, placement)| (cell, objection(placement))).collect()
 }
 
-/// Only the newest standby leaves, so that the standbys do not all leave at once.
+/// Only the newest standby that could be replaced leaves, so that the standbys do not all leave at once.
 fn replica_to_move(me: NodeId, app: &App, mesh: &MeshView) -> Option<Placement> {
-    let (writer, app) = (app.wanted?.writer, &app.description);
-    let newest = app.members.iter().rfind(|member| member.votes && member.node != writer)?;
-    let stay = || app.members.iter().filter(|member| member.votes && member.node != me);
-    let could_succeed = |node: &Reporter| {
-        !app.is_hosted_by(node.by.certificate.node)
-            && stay().all(|voter| voter.operator != node.by.operator)
-            && mesh.claims.objection(app.policy.requires.as_deref(), &node.by.standing).is_none()
-            && could_run(node, app, &app.policy.replica.plus(&app.policy.instance))
-    };
-    (newest.node == me && mesh.nodes.iter().any(could_succeed)).then_some(Placement::Replica(newest.replica))
+    let (writer, app) = (app.wanted.map(|promise| promise.writer), &app.description);
+    let is_replaceable = |standby: &&Member| mesh.nodes.iter().any(|node| could_replace(node, standby, app, mesh));
+    let leaver =
+        app.members.iter().filter(|member| member.votes && Some(member.node) != writer).rfind(is_replaceable)?;
+    (leaver.node == me).then_some(Placement::Replica(leaver.replica))
+}
+
+/// With room for the instance, and without making the data less safe.
+fn could_replace(node: &Reporter, standby: &Member, app: &Description, mesh: &MeshView) -> bool {
+    let place = &node.by.standing;
+    let stay = || app.members.iter().filter(|member| member.votes && member.node != standby.node);
+    let compatriots = || stay().filter(|voter| voter.jurisdiction == place.jurisdiction);
+    let keeps_grade = app.grade < Grade::Jurisdiction || compatriots().count() < app.voters().count() / 2;
+    keeps_grade
+        && !app.is_hosted_by(node.by.certificate.node)
+        && stay().all(|voter| voter.operator != place.operator)
+        && compatriots().all(|voter| voter.site != place.site)
+        && mesh.claims.objection(app.policy.requires.as_deref(), place).is_none()
+        && could_run(node, app, &app.policy.replica.plus(&app.policy.instance))
 }
 
 /// The instance goes to its successor as new work, so that node keeps all its other promises.
@@ -93,7 +102,7 @@ fn writer_to_move(
     helps.then_some(Placement::Instance(lease.instance.number))
 }
 
-/// By its last report, in which its reserve counts as used.
+/// By its last report, from which its reserve is deducted.
 fn could_run(node: &Reporter, app: &Description, need: &Resources) -> bool {
     let Some(offer) = node.offer.as_ref().filter(|_| !node.is_down) else { return false };
     app.policy.is_home(node.by.standing.jurisdiction)

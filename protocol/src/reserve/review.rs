@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use super::ledger::{App, Ledger};
+use super::{
+    is_failover,
+    ledger::{App, Ledger},
+};
 use crate::{
     capacity::{Capabilities, Terms},
     cell::data::DataBug,
@@ -67,9 +70,10 @@ impl Conditions<'_> {
         node == me || self.linked.contains(&node)
     }
 
-    /// Whether the app runs, and no reachable node has promised to take it over.
+    /// Whether the app is stranded, or runs and no reachable node has promised to take it over.
     pub(super) fn is_vacant(&self, me: NodeId, app: &App) -> bool {
-        app.wanted.is_some() && app.successor.is_none_or(|successor| !self.reaches(me, successor.node))
+        let lacks_successor = app.successor.is_none_or(|successor| !self.reaches(me, successor.node));
+        app.is_stranded || (app.wanted.is_some() && lacks_successor)
     }
 }
 
@@ -88,7 +92,7 @@ pub(super) fn review(ledger: &Ledger, node: &Conditions<'_>, recent: impl Fn(Cel
         _ => None,
     };
     let mut promises: Vec<_> = ledger.apps.iter().filter_map(own).filter(|(_, promise)| promise.writer != me).collect();
-    promises.sort_by_key(|(_, promise)| node.reaches(me, promise.writer));
+    promises.sort_by_cached_key(|(cell, _)| !is_failover(&ledger.apps[cell].description, |it| !node.reaches(me, it)));
     for (cell, promise) in promises {
         let obstacle = ledger.apps[&cell].obstacle(node.terms.as_ref(), node.capabilities);
         let obstacle = obstacle.or_else(|| shortage(&verdict.promised, &promise, &room));
@@ -125,6 +129,11 @@ pub(super) fn review(ledger: &Ledger, node: &Conditions<'_>, recent: impl Fn(Cel
 impl Verdict {
     pub(super) fn stance(&self, cell: CellId) -> Stance {
         self.stances.get(&cell).copied().unwrap_or(Stance::Abstains)
+    }
+
+    /// Whether this node keeps the app from having a successor, or an instance.
+    pub(super) fn fails(&self, app: &App) -> bool {
+        app.is_stranded || matches!(self.stance(app.description.cell), Stance::Refuses(_))
     }
 
     fn decide(&mut self, cell: CellId, promise: Promise, obstacle: Option<Obstacle>) {

@@ -13,7 +13,7 @@ use crate::{
     },
     codec,
     internal::Obstacle,
-    placement::Volume,
+    placement::{Grade, Volume},
     shares::Reporter,
 };
 
@@ -53,7 +53,7 @@ impl World {
             (app.cell, app.rules, app.leader) = (CellId([number; 32]), RULES_MAX, Some(hosts[4].node()));
             app.policy.set_volume(Volume { name: "data".into(), size_bytes: MIB, snapshots: 0 });
             (app.policy.home, app.policy.instance.memory_bytes) = (Vec::new(), 100 * MIB);
-            app.leases[0].state = InstanceState::Running;
+            (app.grade, app.leases[0].state) = (Grade::Site, InstanceState::Running);
             app
         };
         let (apps, reserves) = ((0..).zip(writers).map(app).collect(), Reserves::new(hosts[ME].node()));
@@ -227,6 +227,55 @@ fn a_full_standby_gives_up_one_replica_at_a_time_if_another_node_has_room() {
         assert_eq!(world.run(5).moves.len(), expected / 2, "{offers:?}");
         assert_eq!(world.run(10).moves.len(), expected, "{offers:?}");
         assert!(world.moves.iter().all(|(_, placement)| matches!(placement, Placement::Replica(_))));
+    }
+}
+
+#[test]
+fn a_failover_without_a_promise_leaves_the_room_of_those_that_are_due() {
+    // Apps 0 and 1 are promised, and app 2 is not. Its writer is that of app 0.
+    for (asker, has_failed, lost, granted, owed_mib) in [
+        (2, None, None, None, 100),
+        (2, None, None, Some(0), 0),
+        (2, Some(1_usize), None, None, 200),
+        (2, None, Some(2), None, 200),
+        (0, Some(1), None, None, 0),
+    ] {
+        let mut world = World::new(100, &[0, 2, 0]);
+        world.promise(0, ME);
+        world.promise(1, ME);
+        if let Some(app) = has_failed {
+            world.apps[app].leases[0].state = InstanceState::Failed(String::new());
+        }
+        world.review();
+        let is_gone = |node| lost.is_some_and(|host: usize| world.hosts[host].node() == node);
+        let owed = world.reserves.owed(CellId([asker; 32]), is_gone, |cell| granted == Some(cell.0[0]));
+        assert_eq!(owed.memory_bytes, owed_mib * MIB, "{asker} {has_failed:?} {lost:?} {granted:?}");
+    }
+}
+
+#[test]
+fn an_app_that_fits_on_none_of_its_voters_gets_another() {
+    for (is_stranded, moves) in [(true, 1), (false, 0)] {
+        let mut world = World::new(0, &[0]);
+        world.apps[0].leases.clear();
+        world.offers.insert(5, 116);
+        let at = (&world.apps[0].members[0]).into();
+        let wait = is_stranded.then_some(Wait { wanted: Wanted::Instance, at, obstacle: Obstacle::Memory });
+        if let Some(action) = Waits::update(&world.apps[0], Wanted::Instance, None, Vec::from_iter(wait)) {
+            world.annotate(0, 4, action);
+        }
+        assert_eq!(world.run(35).moves.len(), moves);
+    }
+}
+
+#[test]
+fn a_standby_stays_if_its_replacement_would_make_the_data_less_safe() {
+    for (grade, moves) in [(Grade::Jurisdiction, 0), (Grade::Site, 1)] {
+        let mut world = World::new(0, &[0]);
+        world.offers.insert(5, 116);
+        world.apps[0].grade = grade;
+        world.apps[0].members[0].jurisdiction = world.hosts[5].identity().certified().standing.jurisdiction;
+        assert_eq!(world.run(35).moves.len(), moves, "{grade:?}");
     }
 }
 

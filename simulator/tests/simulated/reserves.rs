@@ -55,6 +55,16 @@ fn the_reserves_return_with_the_node() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
+fn a_new_hoster_brings_back_the_apps_that_a_second_failure_has_stranded() {
+    let two_fires = format!("{LEAVE}, {{ at_s = 90, what = 'leave', who.node = 1 }}");
+    let joins = [150, 151].map(|at_s| format!(", {{ at_s = {at_s}, what = 'join', who.node = 2 }}")).concat();
+    let stranded = |faults: &str| clean(&booked("memory_gib = 2", "memory_mib = 256", faults, 400), 1).measures["volume_without_room"];
+    assert!(stranded(&two_fires) > 0.0);
+    assert!(stranded(&(two_fires + &joins)) == 0.0);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn without_reserves_databases_stay_down() {
     let measures = clean(&booked("memory_gib = 2", "memory_mib = 256, reserves = false", LEAVE, 20), 1).measures;
     assert!(measures["volume_without_room"] > 0.0 && measures["volume_reserved"] == 0.0, "{measures:?}");

@@ -139,6 +139,9 @@ impl Set {
             (false, false) => "Offer withdrawn until a restart reloads bocage.toml. Existing workloads keep running.",
         };
         at.say.done(&offered, said);
+        if let Some(shortfall) = offered.as_ref().and_then(Offered::shortfall) {
+            crate::say::warning(shortfall);
+        }
         Ok(())
     }
 }

@@ -45,6 +45,17 @@ impl Offered {
         self.bandwidth_bytes_per_second.map(|it| Some(it).into())
     }
 
+    /// A warning if the offer is smaller than what is booked.
+    pub(super) fn shortfall(&self) -> Option<&'static str> {
+        let (offer, booking) = (&self.offer, self.booking.as_ref()?);
+        let is_short = offer.memory_bytes < offer.memory_bytes_used + booking.memory_bytes_reserved
+            || offer.disk_bytes < offer.disk_bytes_used + booking.disk_bytes_reserved;
+        is_short.then_some(
+            "the offer is less than this node uses and reserves. Its apps keep running, but others may lose their room \
+             to fail over. See: bocage offer show",
+        )
+    }
+
     fn text(&self) -> String {
         let reserve = self.booking.as_ref().map(|booking| self.reserve(booking)).unwrap_or_default();
         format!("{}{reserve}\nbandwidth per app: {}\n", shown(&self.offer), self.limit().unwrap_or_default())

@@ -68,6 +68,9 @@ impl View<'_> {
     }
 
     pub(crate) fn why_no_successor(&self) -> String {
+        if self.app.leases.is_empty() {
+            return "the app has no instance".into();
+        }
         let unanswered = "no other voter has reserved room yet, and one that runs 0.3.0 or older never does";
         plain(&summary(&self.waits(Wanted::Successor)).unwrap_or_else(|| unanswered.into()))
     }

@@ -141,10 +141,10 @@ impl Reserve {
         codec::encode(&OfferWithReserve { node, total, used, price, capabilities, reserve })
     }
 
-    /// The offer as new work finds it, with the reserve counted as used.
+    /// The offer as new work finds it. The reserve is not load, or a node with a large one would get no instances.
     #[must_use]
     pub fn deduct_from(&self, offer: &Offer) -> Offer {
-        Offer { used: offer.used.plus(&self.total), ..*offer }
+        Offer { total: offer.total.less(&self.total), ..*offer }
     }
 }
 
@@ -184,7 +184,8 @@ mod tests {
 
     #[test]
     fn the_reserve_is_the_largest_sum_of_one_operator_or_site() {
-        let cases: [(&str, &[(Domains, Resources)], [u64; 2]); 5] = [
+        type Case<'a> = (&'a str, &'a [(Domains, Resources)], [u64; 2]);
+        let cases: [Case<'_>; 5] = [
             ("nothing", &[], [0, 0]),
             ("independent failures share it", &[(at(1, "a"), need(4, 1)), (at(2, "b"), need(3, 1))], [4, 1]),
             ("one operator, two sites", &[(at(1, "a"), need(4, 1)), (at(1, "b"), need(3, 1))], [7, 2]),

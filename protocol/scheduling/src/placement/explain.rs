@@ -177,7 +177,8 @@ pub(super) fn shortage(policy: &Policy, sifted: &Sifted<'_>, shortage: Shortage,
             if !policy.volumes.is_empty() {
                 message.push_str("use smaller volumes, ");
             }
-            message.push_str("lower [resources], or set allow_degraded");
+            let last = if policy.allow_degraded { "wait for a hoster to add room" } else { "set allow_degraded" };
+            let _ = write!(message, "lower [resources], or {last}");
             Unplaceable { rule: Rule::Voters, message }
         }
         Shortage::HomeCut { side, needed, found } => {

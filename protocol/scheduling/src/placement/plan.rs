@@ -56,12 +56,18 @@ pub(super) fn planned<'a>(
         return Err(Unplaceable { rule: Rule::Policy, message });
     }
     let nodes: Vec<_> = inventory.into_iter().collect();
-    let plan_with = |pinned| best_plan(request, feasible::sift(request, &nodes, pinned), aim, barred, locality);
-    let plain = plan_with(None);
+    let plan_with = |pinned, aim| best_plan(request, feasible::sift(request, &nodes, pinned), aim, barred, locality);
+    let plain = plan_with(None, aim);
     if request.want != Want::All || !successor::needs_successor(&request.policy) {
         return plain;
     }
-    successor::improve(request, &nodes, plain, locality.near.is_empty(), |pinned| plan_with(Some(pinned)).ok())
+    // Spreading over countries separates a writer and a successor that are in the same one.
+    let with_both = |pinned: successor::Pinned| {
+        [aim, Aim::Cheapest]
+            .into_iter()
+            .find_map(|aim| plan_with(Some(pinned), aim).ok().filter(|it| pinned.vote_in(it)))
+    };
+    successor::improve(request, &nodes, plain, with_both)
 }
 
 fn best_plan(

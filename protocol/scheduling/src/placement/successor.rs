@@ -2,6 +2,8 @@
 //!
 //! The offers that these functions read have their reserves [deducted](Reserve::deduct_from).
 
+use std::cmp::Reverse;
+
 use bocage_base::{id::NodeId, resources::Resources};
 
 use super::{
@@ -26,6 +28,12 @@ const SUCCESSORS_MAX: usize = 3;
 pub(super) struct Pinned {
     pub(super) writer: NodeId,
     pub(super) successor: Option<NodeId>,
+}
+
+impl Pinned {
+    pub(super) fn vote_in(self, plan: &Plan) -> bool {
+        [self.writer].into_iter().chain(self.successor).all(|node| plan.voters.iter().any(|voter| voter.node == node))
+    }
 }
 
 /// Whether the app runs containers in one instance, and has another voter to take it over.
@@ -57,7 +65,6 @@ pub(super) fn improve(
     request: &Request,
     nodes: &[&Capacity],
     plain: Result<Plan, Unplaceable>,
-    may_move_writer: bool,
     plan_with: impl Fn(Pinned) -> Option<Plan>,
 ) -> Result<Plan, Unplaceable> {
     let policy = &request.policy;
@@ -83,18 +90,14 @@ pub(super) fn improve(
                 (new, _) => new.is_some(),
             };
             let is_as_safe = |plan: &Plan| plan.grade >= plain.grade && plan.voters.len() >= plain.voters.len();
-            let price = |node: &Capacity| node.offer.price.per_hour(&policy.instance);
-            let is_equal = |other: &&Capacity| other.offer.node != writer.offer.node && price(other) <= price(writer);
-            let others = writers(&usable, request).into_iter().filter(|other| may_move_writer && is_equal(other));
-            let mut plans = [writer].into_iter().chain(others).flat_map(|writer| plans_around(writer, least));
-            let better = plans.find(|plan| is_as_safe(plan) && is_better(plan));
+            let better = plans_around(writer, least).find(|plan| is_as_safe(plan) && is_better(plan));
             Ok(better.unwrap_or(plain))
         }
         // Too few nodes have room for the whole instance, but a standby needs only what its reserve lacks.
         plain => {
             let writers = writers(&usable, request);
-            let reserved =
-                writers.iter().flat_map(|writer| plans_around(writer, None)).find(|plan| growth(plan).is_some());
+            let plans = writers.iter().flat_map(|writer| plans_around(writer, None));
+            let reserved = plans.filter(|plan| growth(plan).is_some()).min_by_key(|plan| Reverse(plan.grade));
             let unreserved = || {
                 let alone = |writer: &&Capacity| plan_with(Pinned { writer: writer.offer.node, successor: None });
                 writers.iter().filter(|_| policy.allow_degraded).find_map(alone)

@@ -80,9 +80,9 @@ impl Grants {
         self.0.iter().filter(move |granted| now < granted.at + GRANT_LIFETIME)
     }
 
-    /// The asker will not use them.
+    /// They stay on record, because the asker may take a late answer for that to its next plan.
     pub(super) fn take_back(&mut self, by: NodeId, purpose: ContentHash) {
-        self.0.retain(|granted| (granted.by, granted.purpose) != (by, purpose));
+        self.0.iter_mut().filter(|granted| (granted.by, granted.purpose) == (by, purpose)).for_each(Granted::release);
     }
 
     /// A genesis has used the grants of `purpose`. They hold their room under the cell's id until it is described.

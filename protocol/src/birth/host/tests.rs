@@ -173,6 +173,15 @@ fn only_its_asker_can_return_a_grant() {
 }
 
 #[test]
+fn a_returned_grant_still_starts_its_replica() {
+    let hosts = fixture::hosts(3);
+    let mut host = started(&hosts[1]);
+    let genesis = granted(&mut host, NOW, &hosts);
+    host.grants.take_back(SPONSOR, ContentHash(genesis.release.hash()));
+    assert_eq!(hears(&mut host, NOW, found(&genesis)), [Output::Open(Box::new(genesis.clone()))]);
+}
+
+#[test]
 fn parking_frees_what_the_grant_of_the_lease_held() {
     let mut host = started(&fixture::hosts(1)[0]);
     let grants = |host: &mut Host, cell: u8| {

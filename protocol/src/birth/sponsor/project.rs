@@ -449,7 +449,7 @@ impl Project {
         };
         let plan =
             without(tried).or_else(|nobody| if tried.is_empty() { Err(nobody) } else { without(&BTreeSet::new()) })?;
-        if steering.rebalances.is_some()
+        if self.rebalances().is_some()
             && !plan.voters.is_empty()
             && matches!(&self.goal, Goal::Seek { description, .. } if plan.grade < description.grade)
         {

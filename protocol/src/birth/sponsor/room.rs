@@ -11,8 +11,8 @@ use crate::{
     cell::{Description, InstanceState, LeaseInfo, Seeking, history::Location},
     id::NodeId,
     internal::{
-        InstanceBudget, Obstacle, Promise, Reserve, Successor, Wait, Wanted, growth_as_successor, needs_successor,
-        successor_in, without_cpu,
+        FOR_RESERVES, InstanceBudget, Obstacle, Promise, Reserve, Successor, Wait, Wanted, growth_as_successor,
+        needs_successor, successor_in, without_cpu,
     },
     placement::{Plan, Policy, Request, Unplaceable},
     resources::Resources,
@@ -84,6 +84,12 @@ impl Project {
             && !is_remote
             && self.rebalances().is_none()
             && (!is_growing || self.has_lost_one())
+    }
+
+    /// Whether the search is for a move that restores a reserve. The cap is only a preference for it.
+    pub(super) fn makes_room(&self) -> bool {
+        let Goal::Seek { description: app, .. } = &self.goal else { return false };
+        app.moves().any(|(objection, _)| objection.reason == FOR_RESERVES)
     }
 
     fn has_lost_one(&self) -> bool {

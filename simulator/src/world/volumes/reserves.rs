@@ -10,8 +10,11 @@ use bocage_protocol::{
 use crate::{
     Property,
     measure::{Measures, ratio},
-    world::World,
+    world::{SECOND, World},
 };
+
+/// An objection commits within this time. Another voter's promise can overtake it.
+const OBJECTION_MAX: u64 = 2 * SECOND;
 
 impl World {
     /// The newest description of each app with a volume.
@@ -90,8 +93,13 @@ impl World {
         if !leavers.is_empty() {
             self.volumes.made_room = Some(self.at);
         }
-        if Successor::of(view).is_none_or(|successor| !self.is_responsive(self.numbers[&successor.node])) {
-            self.watch(app).makes_room.extend(leavers);
+        let is_vacant = Successor::of(view).is_none_or(|successor| !self.is_responsive(self.numbers[&successor.node]));
+        let (at, watch) = (self.at, self.watch(app));
+        if std::mem::replace(&mut watch.is_vacant, is_vacant) || is_vacant {
+            watch.was_vacant = at;
+        }
+        if at <= watch.was_vacant + OBJECTION_MAX {
+            watch.makes_room.extend(leavers);
         }
     }
 

@@ -29,6 +29,9 @@ pub(super) struct Watch {
     pub(super) failover: Failover,
     /// Nodes that have asked to be replaced by one with room for a failover.
     pub(super) makes_room: BTreeSet<u32>,
+    /// Whether the app has no reachable successor, and when that was last so.
+    pub(super) is_vacant: bool,
+    pub(super) was_vacant: u64,
     /// The time, node and lease number of the last write.
     wrote: Option<(u64, u32, Option<u64>)>,
     /// Until then, nothing has happened that justifies another writer.

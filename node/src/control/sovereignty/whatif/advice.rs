@@ -44,9 +44,8 @@ pub(super) fn remedies(layout: &Layout, survivors: Survivors<'_>) -> Vec<Remedy>
 
 fn more_instances(layout: &Layout, survivors: Survivors<'_>) -> Option<Remedy> {
     if left(&layout.instances, survivors) == 0 && matches!(layout.standby, Standby::Missing(_)) {
-        return Some(Remedy::plain(
-            "Lower the app's memory or widen place.home, so that another node can reserve room.",
-        ));
+        let other = if layout.policy.home.is_empty() { "ask the hosters to offer more" } else { "widen place.home" };
+        return Some(Remedy::plain(format!("Lower the app's memory or {other}, so that a node can reserve room.")));
     }
     if left(&layout.instances, survivors) > 0 || layout.policy.has_volumes() {
         return None;

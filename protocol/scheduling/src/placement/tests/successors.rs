@@ -15,10 +15,12 @@ const MIB: u64 = 1 << 20;
 /// The MiB that are free outside its reserve, and the nodes that it has promised 100 MiB to.
 type Booked = (u64, &'static [usize]);
 
-fn booked(nodes: &[Booked]) -> Vec<Capacity> {
+/// The countries repeat.
+fn booked(nodes: &[Booked], countries: &[&str]) -> Vec<Capacity> {
+    let country = |number: usize| countries[number % countries.len()];
     let node = |number: usize| {
         let name = number.to_string();
-        TestNode::new(&name, &name, &name, "FR").asking(if number == 0 { 900 } else { 1_000 })
+        TestNode::new(&name, &name, &name, country(number)).asking(if number == 0 { 900 } else { 1_000 })
     };
     let booked = |(number, (free_mib, promised)): (usize, &Booked)| {
         let (mut this, mut reserve) = (node(number), Reserve::default());
@@ -28,7 +30,7 @@ fn booked(nodes: &[Booked]) -> Vec<Capacity> {
         this.offer.capabilities = Some(Capabilities::BLOBS | Capabilities::VOLUME | Capabilities::RESERVES);
         this.offer.total.memory_bytes = 1 << 40;
         this.offer.used.memory_bytes = (1 << 40) - free_mib * MIB - reserve.total().memory_bytes;
-        let (scope, subject) = (Scope::Jurisdiction(law("FR")), Subject(this.id().0));
+        let (scope, subject) = (Scope::Jurisdiction(law(country(number))), Subject(this.id().0));
         let offered = this.record(Kind::OFFER, scope, subject, reserve.publish(&this.offer), 1);
         let offer: Arc<Offer> = Arc::new(reserve.deduct_from(&this.offer));
         Capacity { offered, offer, ..capacity_of(&this) }
@@ -45,7 +47,11 @@ fn database() -> Policy {
 
 /// The writer and the successor.
 fn placed(policy: Policy, nodes: &[Booked]) -> Option<(usize, Option<usize>)> {
-    let (mesh, request) = (booked(nodes), all(policy));
+    placed_in(&["FR"], policy, nodes)
+}
+
+fn placed_in(countries: &[&str], policy: Policy, nodes: &[Booked]) -> Option<(usize, Option<usize>)> {
+    let (mesh, request) = (booked(nodes, countries), all(policy));
     let plan = plan(&request, &mesh).ok()?;
     assert_eq!((check(&request, &plan), plan.voters.len()), (Ok(()), 3));
     let number = |node: NodeId| mesh.iter().position(|it| it.offer.node == node).unwrap();
@@ -79,4 +85,13 @@ fn a_standby_needs_room_only_for_what_its_reserve_lacks() {
 fn allow_degraded_accepts_three_copies_without_a_successor() {
     let policy = Policy { allow_degraded: true, ..database() };
     assert_eq!(placed(policy, &[(16, &[]), (116, &[]), (16, &[])]), Some((1, None)));
+}
+
+#[test]
+fn a_writer_and_its_successor_share_a_country_only_if_they_must() {
+    let countries = ["FR", "FR", "DE", "BE"];
+    for (third, successor) in [((16, &[][..]), 1), ((16, &[3]), 2)] {
+        let nodes: [Booked; 4] = [(116, &[]), (116, &[]), third, (16, &[])];
+        assert_eq!(placed_in(&countries, database(), &nodes), Some((0, Some(successor))));
+    }
 }
