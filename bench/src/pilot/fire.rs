@@ -1,4 +1,4 @@
-//! Nodes die one after another in a mesh that is booked with `SQLite` databases, all of them under writes.
+//! Each node dies once, in a new mesh that is booked with `SQLite` databases, all of them under writes.
 //!
 //! Unlike the pilot, it holds every database to the bound, whatever `status` promised.
 use std::{
@@ -68,6 +68,8 @@ enum Resource {
 /// One value for each node that died.
 #[derive(Default)]
 struct Results {
+    databases: Vec<f64>,
+    violations: Vec<f64>,
     longest_outage_s: Vec<f64>,
     median_outage_s: Vec<f64>,
     longest_pause_s: Vec<f64>,
@@ -78,38 +80,31 @@ struct Results {
 pub(crate) async fn measure(bocage: &Bocage, options: &Options) -> anyhow::Result<Vec<Figure>> {
     until_interrupted(async {
         let images = Images::build(false)?;
-        let setup = Setup {
-            nodes: options.nodes,
-            offer: options.offer()?,
-            databases_max: None,
-            own_disks: false,
-            write_interval: Duration::from_millis(options.write_interval_ms),
-            slack: 1,
-        };
-        let mut session = Session::start(bocage, &images, setup).await?;
-        let victims = options.victims(&session)?;
         let mut results = Results::default();
-        let violations = burn(&mut session, victims, &mut results).await;
-        let figures = figures(&session, options, results, &violations)?;
-        if !figures.iter().all(Figure::is_kept) {
-            for violation in &violations {
-                eprintln!("{violation}");
+        let turns = if options.kill.is_empty() { options.nodes } else { options.kill.len() };
+        for turn in 0..turns {
+            let mut session = Session::start(bocage, &images, options.setup()?).await?;
+            let victim = options.victim(&session, turn)?;
+            let violations = burn(&mut session, victim, &mut results).await;
+            results.databases.push(count(session.model.apps.len()));
+            results.violations.push(count(violations.len()));
+            if !violations.is_empty() {
+                for violation in &violations {
+                    eprintln!("{violation}");
+                }
+                let logs = keep_logs(&session, options.logs.as_deref(), "booked-fire", &violations).await?;
+                eprintln!("Logs: {}", logs.display());
             }
-            let logs = keep_logs(&session, options.logs.as_deref(), "booked-fire", &violations).await?;
-            eprintln!("Logs: {}", logs.display());
         }
-        Ok(figures)
+        figures(options, results)
     })
     .await
 }
 
 /// Goes on after a violation for as long as every database serves, so that one slow failover hides no other figure.
-async fn burn(session: &mut Session<'_>, victims: Vec<Node>, results: &mut Results) -> Vec<Violation> {
+async fn burn(session: &mut Session<'_>, victim: Node, results: &mut Results) -> Vec<Violation> {
     let mut violations = session.step("Book the mesh", booking::fill).await.err().unwrap_or_default();
-    for victim in victims {
-        if !await_service(session).await {
-            break;
-        }
+    if await_service(session).await {
         let title = format!("Kill {}", victim.operator);
         let killed = session.step(&title, async |session| kill(session, victim, results).await).await;
         violations.extend(killed.err().unwrap_or_default());
@@ -157,33 +152,26 @@ async fn kill(session: &mut Session<'_>, victim: Node, results: &mut Results) ->
     repair
 }
 
-fn figures(
-    session: &Session<'_>,
-    options: &Options,
-    results: Results,
-    violations: &[Violation],
-) -> anyhow::Result<Vec<Figure>> {
-    let databases = count(session.model.apps.len());
-    let offer = session.setup.offer;
-    let percent = |per_app: u64, per_node: u64| {
-        let offered = count(options.nodes) * count(per_node.try_into()?);
-        anyhow::Ok(100.0 * databases * count(per_app.try_into()?) / offered)
+fn figures(options: &Options, results: Results) -> anyhow::Result<Vec<Figure>> {
+    let offer = options.offer()?;
+    let (name, per_app, per_node) = match options.by {
+        Resource::Memory => ("memory booked by instances and replicas", APP_MEMORY_MIB, offer.memory_mib),
+        Resource::Cpu => ("CPU booked by instances and replicas", APP_CPU_MILLIS, offer.cpu_millis),
     };
-    let booked = match options.by {
-        Resource::Memory => ("memory booked by instances and replicas", percent(APP_MEMORY_MIB, offer.memory_mib)?),
-        Resource::Cpu => ("CPU booked by instances and replicas", percent(APP_CPU_MILLIS, offer.cpu_millis)?),
-    };
-    let refused = (f64::from(options.databases) - databases).max(0.0);
+    let percent_per_app = 100.0 * count(per_app.try_into()?) / (count(options.nodes) * count(per_node.try_into()?));
+    let booked = results.databases.iter().map(|databases| databases * percent_per_app).collect();
+    let refused = results.databases.iter().map(|databases| (f64::from(options.databases) - databases).max(0.0));
+    let refused = refused.collect();
     Ok(vec![
-        Figure::told("databases", "", vec![databases]),
-        Figure::told(booked.0, "%", vec![booked.1]),
-        Figure::worst("databases that must fit and were refused", "", 0.0, vec![refused]),
+        Figure::told("databases", "", results.databases),
+        Figure::told(name, "%", booked),
+        Figure::worst("databases that must fit and were refused", "", 0.0, refused),
         Figure::worst("longest outage of a database", "s", FAILOVER_MAX.as_secs_f64(), results.longest_outage_s),
         Figure::told("median outage", "s", results.median_outage_s),
         Figure::worst("longest pause of another app", "s", PAUSE_MAX.as_secs_f64(), results.longest_pause_s),
         Figure::told("until every app has three copies", "s", results.repair_s),
         Figure::worst("acknowledged writes lost", "", 0.0, results.lost_writes),
-        Figure::worst("violations of the pilot's checks", "", 0.0, vec![count(violations.len())]),
+        Figure::worst("violations of the pilot's checks", "", 0.0, results.violations),
     ])
 }
 
@@ -203,10 +191,21 @@ impl Options {
         Ok(offer)
     }
 
-    fn victims(&self, session: &Session<'_>) -> anyhow::Result<Vec<Node>> {
-        if self.kill.is_empty() {
-            return Ok(session.mesh.nodes().to_vec());
+    fn setup(&self) -> anyhow::Result<Setup> {
+        Ok(Setup {
+            nodes: self.nodes,
+            offer: self.offer()?,
+            databases_max: None,
+            own_disks: false,
+            write_interval: Duration::from_millis(self.write_interval_ms),
+            slack: 1,
+        })
+    }
+
+    fn victim(&self, session: &Session<'_>, turn: usize) -> anyhow::Result<Node> {
+        match self.kill.get(turn) {
+            Some(operator) => session.mesh.node(operator),
+            None => Ok(session.mesh.nodes()[turn].clone()),
         }
-        self.kill.iter().map(|operator| session.mesh.node(operator)).collect()
     }
 }
