@@ -1,6 +1,7 @@
 //! The four operations that a repository needs from a bucket. Names are relative to the target's prefix.
 mod s3;
 mod transport;
+mod clock;
 mod failure;
 
 use std::{
@@ -55,6 +56,12 @@ pub(crate) trait Store: Send + Sync {
     /// The clock by which pins expire.
     fn now_ms(&self) -> u64 {
         UNIX_EPOCH.elapsed().map_or(0, crate::retention::millis)
+    }
+
+    /// The service's clock: the `Date` of its latest response, which has whole seconds, plus the monotonic time since.
+    /// `None` until a response has had one.
+    fn service_time_ms(&self) -> Option<u64> {
+        Some(self.now_ms())
     }
 
     /// The size at which a pack is closed. Chunks average a sixteenth of it.

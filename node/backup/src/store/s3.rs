@@ -2,7 +2,7 @@
 use std::{
     ops::Range,
     sync::{
-        Mutex,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, Instant},
@@ -21,6 +21,7 @@ use object_store::{
 
 use super::{
     Page, Store,
+    clock::ServiceClock,
     failure::Failure,
     transport::{ANSWER_TIMEOUT, Transport},
 };
@@ -41,11 +42,13 @@ pub(crate) struct S3 {
     checksumming: AmazonS3,
     needs_checksum: AtomicBool,
     succeeded: Mutex<Option<Instant>>,
+    clock: Arc<ServiceClock>,
 }
 
 impl S3 {
     pub(crate) fn new(target: &Target, client: reqwest::Client) -> Result<Self> {
         target.check()?;
+        let clock = Arc::new(ServiceClock::default());
         // With a key and an endpoint, the builder consults neither the environment nor instance metadata.
         let mut builder = AmazonS3Builder::new()
             .with_endpoint(target.endpoint())
@@ -56,7 +59,7 @@ impl S3 {
             .with_secret_access_key(&target.secret)
             .with_disable_bulk_delete(true)
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-            .with_http_connector(Transport(client));
+            .with_http_connector(Transport { client, clock: clock.clone() });
         if let Some(token) = &target.token {
             builder = builder.with_token(token);
         }
@@ -68,6 +71,7 @@ impl S3 {
             checksumming: build(builder.with_checksum_algorithm(Checksum::SHA256))?,
             needs_checksum: AtomicBool::new(false),
             succeeded: Mutex::new(None),
+            clock,
         })
     }
 
@@ -161,5 +165,9 @@ impl Store for S3 {
             Err(error) if error.is_missing() => Ok(()),
             result => result,
         }
+    }
+
+    fn service_time_ms(&self) -> Option<u64> {
+        self.clock.now_ms()
     }
 }

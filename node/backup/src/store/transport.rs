@@ -10,7 +10,7 @@ use object_store::{
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::{RESPONSE_BYTES_MAX, failure::Failure};
+use super::{RESPONSE_BYTES_MAX, clock::ServiceClock, failure::Failure};
 
 /// For connecting, and for the answer to a small request.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(13);
@@ -19,13 +19,16 @@ const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]
-pub(super) struct Transport(pub reqwest::Client);
+pub(super) struct Transport {
+    pub client: reqwest::Client,
+    pub clock: Arc<ServiceClock>,
+}
 
 impl Transport {
     async fn send(&self, request: HttpRequest) -> Result<reqwest::Response, Failure> {
         let (head, body) = request.into_parts();
         let mut body = body.collect().await.map_err(|_| Failure::Malformed)?.to_bytes();
-        let mut request = self.0.request(head.method, head.uri.to_string()).headers(head.headers);
+        let mut request = self.client.request(head.method, head.uri.to_string()).headers(head.headers);
         let progress = Arc::new(Notify::new());
         if body.len() > PIECE_BYTES {
             let progress = progress.clone();
@@ -52,6 +55,7 @@ impl Transport {
 
     async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
         let mut response = self.send(request).await?;
+        self.clock.observe(response.headers());
         let announced = response.content_length().and_then(|length| usize::try_from(length).ok());
         let mut body = Vec::with_capacity(announced.unwrap_or(0).min(RESPONSE_BYTES_MAX));
         let stalled = |_| Failure::silent(STALL_TIMEOUT);
