@@ -45,9 +45,11 @@ impl Outbound {
     }
 
     async fn addresses(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
+        // These names mean loopback (RFC 6761), which not every system's resolver knows.
+        let name = if host.ends_with(".localhost") { "localhost" } else { host };
         let found = match outbound::address_in(host) {
             Some(address) => Ok(vec![address]),
-            None => timeout(CONNECT_MAX, self.network.resolve(host)).await.unwrap_or_else(|late| Err(late.into())),
+            None => timeout(CONNECT_MAX, self.network.resolve(name)).await.unwrap_or_else(|late| Err(late.into())),
         };
         let (mut allowed, mut refusal) = (Vec::new(), format!("{host} has no address"));
         for address in found.map_err(|error| format!("cannot resolve {host}: {error}"))? {
@@ -85,7 +87,9 @@ mod tests {
             ("", "localhost:9000", false),
             ("", "0x7f.1:9000", false),
             ("", "[::ffff:127.0.0.1]:9000", false),
+            ("", "vault.localhost:9000", false),
             (opened, "localhost:9000", true),
+            (opened, "vault.localhost:9000", true),
             (opened, "127.0.0.2:9000", false),
             (opened, "127.0.0.1:25", false),
             ("private_targets = ['127.0.0.0/8']\noutbound = false", "127.0.0.1:9000", false),

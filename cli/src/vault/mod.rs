@@ -3,7 +3,9 @@
 mod keys;
 mod point;
 
-use bocage_backup::{Entry, Error, Reader, Repository, Target};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use bocage_backup::{Entry, Error, Reader, Repository, Target, internal};
 use bocage_node::backups::format::{Access, Label};
 use bocage_protocol::{
     app::backup::Plan,
@@ -25,11 +27,16 @@ use crate::{
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (exit, code) = match error {
-            Error::Target(_) | Error::Invalid(_) | Error::WrongRegion { .. } => (Exit::Usage, "target"),
+            Error::Target(_)
+            | Error::Invalid(_)
+            | Error::WrongRegion { .. }
+            | Error::NotABucket { .. }
+            | Error::PathStyle { .. } => (Exit::Usage, "target"),
             Error::NoBucket { .. } | Error::NoRepository { .. } => (Exit::NotFound, "not-found"),
             Error::Denied { .. } => (Exit::Unauthorised, "target-denied"),
             Error::WrongKey { .. } | Error::Untrusted { .. } => (Exit::Unauthorised, "wrong-key"),
             Error::Damaged { .. } => (Exit::Failed, "damaged"),
+            Error::Archived { .. } => (Exit::Failed, "archived"),
             Error::Unreachable { .. } => (Exit::Failed, "target-unreachable"),
             Error::Full { .. } => (Exit::Failed, "target-full"),
             _ => (Exit::Failed, "backup"),
@@ -51,14 +58,27 @@ impl Location {
         Ok(Self { target: Target::from_env(url, |name| std::env::var(name).ok())?, roots })
     }
 
+    /// Asks the service where it wants the bucket's name. A location from the environment needs this before its use.
+    pub(crate) async fn located(self) -> Result<Self, Failure> {
+        let client = self.client()?;
+        Ok(Self { target: internal::locate(self.target, &client).await?, ..self })
+    }
+
     pub(crate) fn connect(&self) -> Result<Repository, Failure> {
+        Ok(Repository::new(&self.target, self.client()?)?)
+    }
+
+    fn client(&self) -> Result<reqwest::Client, Failure> {
         let invalid =
             |why: String| Failure::new(Exit::Usage, "target", why).next("check AWS_CA_BUNDLE and the proxy variables");
         let tls = bocage_tls::webpki_client(self.roots.as_deref()).map_err(|error| invalid(error.to_string()))?;
-        let client = reqwest::Client::builder().tls_backend_preconfigured(tls).connect_timeout(CONNECT_MAX);
-        let client =
-            client.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| invalid(error.to_string()))?;
-        Ok(Repository::new(&self.target, client)?)
+        let mut client = reqwest::Client::builder().tls_backend_preconfigured(tls).connect_timeout(CONNECT_MAX);
+        // These names mean loopback (RFC 6761), which not every system's resolver knows.
+        let loopback: [SocketAddr; 2] = [(Ipv4Addr::LOCALHOST, 0).into(), (Ipv6Addr::LOCALHOST, 0).into()];
+        for name in internal::hostnames(&self.target).iter().filter(|name| name.ends_with(".localhost")) {
+            client = client.resolve_to_addrs(name, &loopback);
+        }
+        client.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| invalid(error.to_string()))
     }
 
     pub(crate) async fn open(&self, keys: &Keys) -> Result<Reader, Failure> {

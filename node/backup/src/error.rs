@@ -48,6 +48,16 @@ pub enum Error {
     /// The caller passed something that a repository cannot hold.
     #[error("{0}")]
     Invalid(String),
+    #[error("{endpoint} does not list bucket {bucket} as expected, and may already name a bucket")]
+    NotABucket { bucket: String, endpoint: String },
+    #[error("{endpoint} rejects path-style requests ({code}), and needs bucket {bucket} in the hostname")]
+    PathStyle { bucket: String, endpoint: String, code: String },
+    /// `object` is relative to the target's prefix.
+    #[error(
+        "{object} cannot be read, because it is archived{}",
+        class.as_ref().map_or(String::new(), |class| format!(" in storage class {class}"))
+    )]
+    Archived { object: String, class: Option<String> },
 }
 
 impl Error {
@@ -84,6 +94,22 @@ impl Error {
             Self::Source { .. } | Self::Interrupted(_) => "Try again.",
             Self::NoStream { .. } => "Check the name, or choose another backup.",
             Self::Invalid(_) => "Correct the input and try again.",
+            Self::NotABucket { .. } => {
+                "Set AWS_ENDPOINT_URL to the service's URL without a bucket or a path, and name the bucket in \
+                 s3://BUCKET/PREFIX."
+            }
+            Self::PathStyle { .. } => {
+                "Set AWS_ENDPOINT_URL to the service's hostname, not an IP address, and use a bucket whose name is in \
+                 lower case. If a node reports this, run `bocage backups set` again."
+            }
+            Self::Archived { object, .. } if object.starts_with("keys") => {
+                "Remove the lifecycle rule that archives it. Then restore it (aws s3api restore-object), and copy it \
+                 onto itself with storage class STANDARD."
+            }
+            Self::Archived { .. } => {
+                "Restore the archived objects (aws s3api restore-object), and try again once the service has done so. \
+                 Remove the lifecycle rule that archives them."
+            }
         }
     }
 
@@ -102,7 +128,7 @@ impl Error {
 
     /// Whether one object is at fault, as opposed to the service.
     pub(crate) fn is_unreadable(&self) -> bool {
-        matches!(self, Self::Damaged { .. } | Self::NewerFormat { .. })
+        matches!(self, Self::Damaged { .. } | Self::NewerFormat { .. } | Self::Archived { .. })
     }
 
     pub(crate) fn is_missing(&self) -> bool {

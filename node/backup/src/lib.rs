@@ -11,6 +11,8 @@
 
 mod repository;
 mod target;
+mod address;
+mod hazard;
 mod entry;
 mod write;
 mod read;
@@ -25,6 +27,8 @@ mod keys;
 mod store;
 mod task;
 mod error;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(test)]
 mod tests;
 
@@ -55,6 +59,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         name::PinName::parse(&text).is_some(),
         name::KeyName::parse(&text).is_some(),
         store::element(&text, "Code").is_some(),
+        store::is_document(bytes),
         repository::KeyFile::parse("", bytes).is_ok(),
         manifest::header_range("", bytes).is_ok(),
         minicbor::decode::<manifest::Header>(bytes).is_ok(),

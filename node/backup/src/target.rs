@@ -10,6 +10,7 @@ use crate::{Error, Result};
 /// The CBOR encoding contains the secret access key. `Debug` and `Display` do not.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Target {
+    /// The service's, without the bucket.
     #[n(0)]
     endpoint: String,
     #[n(1)]
@@ -25,6 +26,10 @@ pub struct Target {
     pub(crate) secret: String,
     #[n(6)]
     pub(crate) token: Option<String>,
+    /// The endpoint with the bucket in its hostname, for virtual-hosted-style requests. A version that ignores this
+    /// field sends path-style requests to `endpoint`, and so either reaches the same objects or fails.
+    #[n(7)]
+    hosted: Option<String>,
 }
 
 impl Target {
@@ -53,6 +58,7 @@ impl Target {
             key_id: required("AWS_ACCESS_KEY_ID")?,
             secret: required("AWS_SECRET_ACCESS_KEY")?,
             token: first(&["AWS_SESSION_TOKEN"]),
+            hosted: None,
         };
         target.check().map(|()| target)
     }
@@ -60,7 +66,39 @@ impl Target {
     /// The URL under which every request goes, without a final slash.
     #[must_use]
     pub fn endpoint(&self) -> &str {
-        &self.endpoint
+        self.hosted.as_ref().unwrap_or(&self.endpoint)
+    }
+
+    pub(crate) fn is_virtual_hosted(&self) -> bool {
+        self.hosted.is_some()
+    }
+
+    pub(crate) fn bucket_url(&self) -> String {
+        self.hosted.clone().unwrap_or_else(|| format!("{}/{}", self.endpoint, self.bucket))
+    }
+
+    /// What the keys of its objects start with: nothing, or the prefix and a slash.
+    pub(crate) fn root(&self) -> String {
+        if self.prefix.is_empty() { String::new() } else { format!("{}/", self.prefix) }
+    }
+
+    /// If the endpoint's path ends with the bucket, or its hostname starts with it: the target that this may mean.
+    pub(crate) fn without_repeated_bucket(&self) -> Option<Self> {
+        let (scheme, address) = self.endpoint.split_once("://").filter(|_| self.hosted.is_none())?;
+        let corrected = if let Some(service) = address.strip_suffix(&format!("/{}", self.bucket)) {
+            Self { endpoint: format!("{scheme}://{service}"), ..self.clone() }
+        } else {
+            let service = address.strip_prefix(&format!("{}.", self.bucket))?;
+            Self { endpoint: format!("{scheme}://{service}"), hosted: Some(self.endpoint.clone()), ..self.clone() }
+        };
+        corrected.check().is_ok().then_some(corrected)
+    }
+
+    /// `None` if the endpoint is an IP address, or the bucket's name does not fit into a hostname.
+    pub(crate) fn with_bucket_in_host(&self) -> Option<Self> {
+        let (scheme, address) = self.endpoint.split_once("://").filter(|_| self.hosted.is_none())?;
+        let hosted = Self { hosted: Some(format!("{scheme}://{}.{address}", self.bucket)), ..self.clone() };
+        hosted.check().is_ok().then_some(hosted)
     }
 
     /// A decoded target comes from a tenant, and its parts go into URLs and headers.
@@ -70,13 +108,14 @@ impl Target {
                 && text.starts_with(|c: char| c.is_ascii_alphanumeric())
                 && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         };
+        let is_endpoint = |url: &String| normal_endpoint(url).as_ref() == Some(url);
         let problem = if !is_name(&self.bucket) {
             "the bucket's name must consist of letters, digits, hyphens and dots"
         } else if !is_name(&self.region) {
             "AWS_REGION is not a region's name"
         } else if self.prefix.len() > 900 || !Path::parse(&self.prefix).is_ok_and(|path| path.as_ref() == self.prefix) {
             "the prefix is too long, or contains `.`, `..` or a control character"
-        } else if normal_endpoint(&self.endpoint).as_ref() != Some(&self.endpoint) {
+        } else if !self.hosted.iter().chain([&self.endpoint]).all(is_endpoint) {
             "AWS_ENDPOINT_URL must be an http:// or https:// URL without a user or query"
         } else if !self.token.iter().chain([&self.key_id]).all(|text| text.chars().all(|c| c.is_ascii_graphic())) {
             "AWS_ACCESS_KEY_ID or AWS_SESSION_TOKEN contains a space or a special character"
@@ -85,6 +124,17 @@ impl Target {
         };
         Err(Error::Target(problem.into()))
     }
+}
+
+/// `target` with the access key of `other`.
+#[must_use]
+pub fn with_credentials(target: &Target, other: Target) -> Target {
+    Target { key_id: other.key_id, secret: other.secret, token: other.token, ..target.clone() }
+}
+
+#[must_use]
+pub fn bucket_and_key_id(target: &Target) -> (&str, &str) {
+    (&target.bucket, &target.key_id)
 }
 
 fn normal_endpoint(text: &str) -> Option<String> {
@@ -102,6 +152,6 @@ impl fmt::Display for Target {
 
 impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{self} at {}", self.endpoint)
+        write!(f, "{self} at {}", self.endpoint())
     }
 }

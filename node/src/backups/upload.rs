@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bocage_backup::{Error, Kind, Repository, Retention, Writer};
+use bocage_backup::{Error, Kind, Repository, Retention, Writer, internal::continuing};
 use bocage_protocol::{
     app::{
         self,
@@ -93,7 +93,11 @@ impl Backups {
             unseal(&plan.access, &self.host.apps.keys).ok_or("a voter lacks the target's key: set backups again")?;
         let Access { target, key, roots, .. } = codec::decode("backup settings", &access)?;
         let client = self.outbound.client(target.endpoint(), roots.as_deref()).await?;
-        Ok(Repository::new(&target, client)?.writer(key, self.cache(app.cell)))
+        let writer = Repository::new(&target, client)?.writer(key, self.cache(app.cell));
+        // A new plan forgets the last request for a full backup, so it starts a generation too.
+        let generation = codec::encode(&(plan.set, plan.requested_full));
+        let previous = Progress::of(app, plan).last.and_then(|(_, made)| made.id.parse().ok());
+        Ok(continuing(writer, &generation, previous))
     }
 
     async fn back_up(&self, app: &Description, attempt: Attempt) -> Result<Made, BoxError> {

@@ -49,6 +49,8 @@ fn backup_seeds() -> Seeds {
         ("endpoint", b"http://s3.example:9000"),
         ("name", b"backups/001800000000000-0123456789ab-01234567"),
         ("error", b"<Error><Code>NoSuchKey</Code></Error>"),
+        ("listing", b"<ListBucketResult><Contents><Key>a</Key><Size>1</Size></Contents></ListBucketResult>"),
+        ("lifecycle", b"<LifecycleConfiguration><Rule><Status>Enabled</Status></Rule></LifecycleConfiguration>"),
         ("keys", b"BOCAGEB\x01\x82\x82\x81AsAtX xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"),
         ("contents", b"\x82\x81\x84\xf6\x17@\x81\x84\x00\x17\x01Pchunk-identifier\xa1asPchunk-identifier"),
     ]);

@@ -83,7 +83,7 @@ impl Which {
     async fn open(&self, at: &Invocation) -> Result<Opened, Failure> {
         let keys = Keys::load(at, &self.keys.files)?;
         let (location, app) = if self.of.contains([':', '/']) {
-            (Location::from_env(&self.of)?, None)
+            (Location::from_env(&self.of)?.located().await?, None)
         } else {
             let found = async {
                 let app = Owned::find(at, &self.of).await?;
@@ -110,6 +110,13 @@ impl Which {
             ));
         }
         Ok(Opened { reader, target, app })
+    }
+}
+
+/// Call it after any deletion, which may be the only sign that the bucket keeps versions.
+async fn warn_of_bucket_settings(reader: &Reader) {
+    for hazard in bocage_backup::internal::hazards(reader).await {
+        say::warning(hazard);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bocage_backup::{Kind, Reader, Target};
+use bocage_backup::{Kind, Reader, Target, internal::with_credentials};
 use bocage_node::{backups::format::Access, public::Sealed, settings::wall};
 use bocage_protocol::{
     app::backup::{EVERY_MIN, PERIOD_MAX, Plan},
@@ -14,7 +14,7 @@ use clap::Args;
 use http::Method;
 use serde_json::json;
 
-use super::{Recovery, now, period, prune::confirm_loss};
+use super::{Recovery, now, period, prune::confirm_loss, warn_of_bucket_settings};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -74,6 +74,7 @@ impl Set {
             return Err(Failure::new(Exit::Usage, "schedule", "--every or --keep is out of range")
                 .next("use a minute to 100 years"));
         }
+        let location = location.located().await?;
         let reader = vault::create(&location, &app.tenant, &Keys::load(at, &self.keys.files)?).await?;
         must_be_unshared(&reader, &app, &self.app).await?;
         if !self.yes && before.is_none_or(|it| keep < it.keep || it.target != location.target.to_string()) {
@@ -83,8 +84,11 @@ impl Set {
         if keep < every {
             say::warning(format!("{} is less than the time between backups, so few will be kept", period(keep)));
         }
+        // The probe deletes an object. Only the nodes' key must be able to write, and `install` checks that.
+        let _ = reader.writer("").probe().await;
+        warn_of_bucket_settings(&reader).await;
         let mut access = Access::new(location.target, reader.writer_key(), location.roots, keep);
-        access.limited = limited;
+        access.limited = limited.map(|limited| with_credentials(&access.target, limited));
         install(&app, &self.app, access, every).await?;
         let others = match app.tenant.genesis.recovery.len() {
             0 => String::new(),

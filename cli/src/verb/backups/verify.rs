@@ -1,6 +1,6 @@
 //! `bocage backups verify`.
 
-use bocage_backup::Kind;
+use bocage_backup::{Error, Kind};
 use serde_json::json;
 
 use super::Opened;
@@ -39,7 +39,10 @@ pub(super) async fn run(at: &Invocation, Opened { reader, target, app }: Opened)
     );
     at.say.step(format!("reading {counts}"));
     let mut intact = None;
-    for (entry, errors) in entries.iter().zip(reader.verify(&entries).await?) {
+    let errors = reader.verify(&entries).await?;
+    let unlisted = backups.damaged.iter().chain(&journal.damaged).map(|damage| &damage.error);
+    let archived = unlisted.chain(errors.iter().flatten()).find(|error| matches!(error, Error::Archived { .. }));
+    for (entry, errors) in entries.iter().zip(&errors) {
         match (entry.kind, errors.first()) {
             (Kind::Backup, None) => intact = Some(entry),
             (Kind::Backup, Some(error)) => problems.push(format!("backup {}: {error}", entry.id)),
@@ -55,6 +58,10 @@ pub(super) async fn run(at: &Invocation, Opened { reader, target, app }: Opened)
         "older backups expire as usual. If recent changes are affected: bocage backups now APP --full"
     } else {
         "if the app still runs: bocage backups now APP --full"
+    };
+    let advice = match archived {
+        Some(error) => format!("{} Otherwise, {advice}", error.advice()),
+        None => advice.into(),
     };
     let count = say::counted(problems.len(), "problem");
     problems.truncate(SHOWN_MAX);

@@ -86,6 +86,10 @@ impl Reader {
         Ok(StreamReader::new(self.clone(), entry.clone(), contents, chunks))
     }
 
+    pub(crate) fn store(&self) -> &dyn Store {
+        &*self.archive.store
+    }
+
     async fn contents(&self, entry: &Entry) -> Result<Arc<Contents>> {
         if let Some((_, contents)) = lock(&self.last).as_ref().filter(|(name, _)| *name == entry.name) {
             return Ok(contents.clone());

@@ -12,31 +12,47 @@ pub(super) enum Failure {
     Network(String),
     /// `hint` is the code and message in lower case. It is never shown, because it may quote credentials.
     #[error("{status} {code}")]
-    Rejected { status: u16, code: String, hint: String, region: Option<String> },
+    Rejected { status: u16, code: String, hint: String, region: Option<String>, class: Option<String> },
     #[error("with an invalid S3 response")]
     Malformed,
+    /// A request for a listing was taken for another request.
+    #[error("with something other than a list of objects")]
+    NotABucket,
 }
 
-impl Failure {
-    pub(super) fn of(error: &object_store::Error) -> Self {
-        causes(error).find_map(|cause| cause.downcast_ref()).cloned().unwrap_or(Self::Malformed)
-    }
+/// The error codes of Alibaba OSS, Tencent COS, Huawei OBS and Volcengine TOS for a bucket in the path, and the words
+/// with which other services may explain theirs.
+const PATH_STYLE_HINTS: [&str; 8] = [
+    "secondleveldomainforbidden",
+    "pathstyle",
+    "virtualhost",
+    "invalidpathaccess",
+    "path style",
+    "path-style",
+    "virtual host",
+    "virtual-host",
+];
 
+impl Failure {
     pub(super) fn silent(limit: Duration) -> Self {
         Self::Network(format!("no answer for {} s", limit.as_secs()))
     }
 
     pub(super) fn rejected(response: &reqwest::Response, body: &str) -> Self {
-        let is_word =
-            |text: &&str| text.len() < 64 && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
-        let code = element(body, "Code").filter(is_word).or(response.status().canonical_reason()).unwrap_or_default();
-        let region = response.headers().get("x-amz-bucket-region").and_then(|value| value.to_str().ok());
+        let word = |name| element(body, name).filter(|text| is_word(text));
+        let header = |name| response.headers().get(name)?.to_str().ok().filter(|text| is_word(text));
+        let code = word("Code").or(response.status().canonical_reason()).unwrap_or_default();
         Self::Rejected {
             status: response.status().as_u16(),
             code: code.into(),
             hint: format!("{code} {}", element(body, "Message").unwrap_or_default()).to_lowercase(),
-            region: region.or_else(|| element(body, "Region")).filter(is_word).map(String::from),
+            region: header("x-amz-bucket-region").or_else(|| word("Region")).map(String::from),
+            class: word("StorageClass").or_else(|| header("x-amz-storage-class")).map(String::from),
         }
+    }
+
+    pub(super) fn has_code(&self, expected: &str) -> bool {
+        matches!(self, Self::Rejected { code, .. } if code == expected)
     }
 
     fn mentions(&self, words: &[&str]) -> bool {
@@ -60,7 +76,7 @@ impl Failure {
             Self::Network(_) => true,
             Self::Rejected { status: 408 | 429 | 500 | 502..=504, .. } => !self.is_full(),
             Self::Rejected { code, .. } => code == "RequestTimeout",
-            Self::Malformed => false,
+            Self::Malformed | Self::NotABucket => false,
         }
     }
 
@@ -69,10 +85,14 @@ impl Failure {
         if action == "write to" && self.is_full() {
             return Error::Full { target };
         }
+        let is_path_style = !to.is_virtual_hosted() && self.mentions(&PATH_STYLE_HINTS);
         match self {
             Self::Network(reason) => Error::Unreachable { endpoint, reason },
             Self::Malformed => Error::Service { target, action, answer },
-            Self::Rejected { status, code, region, .. } => match (status, code.as_str()) {
+            Self::NotABucket => Error::NotABucket { bucket: to.bucket.clone(), endpoint },
+            Self::Rejected { status, code, region, class, .. } => match (status, code.as_str()) {
+                _ if is_path_style => Error::PathStyle { bucket: to.bucket.clone(), endpoint, code },
+                (_, "InvalidObjectState") => Error::Archived { object: name.into(), class },
                 (_, "NoSuchBucket") => Error::NoBucket { bucket: to.bucket.clone(), endpoint },
                 (_, "AuthorizationHeaderMalformed" | "PermanentRedirect" | "InvalidRegion")
                     if region.as_ref() != Some(&to.region) =>
@@ -94,6 +114,12 @@ impl Failure {
     }
 }
 
+impl From<object_store::Error> for Failure {
+    fn from(error: object_store::Error) -> Self {
+        causes(&error).find_map(|cause| cause.downcast_ref()).cloned().unwrap_or(Self::Malformed)
+    }
+}
+
 impl From<reqwest::Error> for Failure {
     fn from(error: reqwest::Error) -> Self {
         Self::Network(causes(&error.without_url()).last().map(ToString::to_string).unwrap_or_default())
@@ -102,6 +128,11 @@ impl From<reqwest::Error> for Failure {
 
 fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
     successors(Some(error), |&error| error.source())
+}
+
+/// Whether text from the service is safe to show.
+pub(crate) fn is_word(text: &str) -> bool {
+    text.len() < 64 && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
 }
 
 /// The text of the first element `name` in an error document, which need not be well formed.

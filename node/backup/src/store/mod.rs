@@ -1,5 +1,8 @@
-//! The four operations that a repository needs from a bucket. Names are relative to the target's prefix.
+//! The operations that a repository needs from a bucket. Names are relative to the target's prefix.
 mod s3;
+mod bucket;
+mod documents;
+mod class;
 mod transport;
 mod clock;
 mod failure;
@@ -11,8 +14,11 @@ use std::{
 };
 
 use async_trait::async_trait;
+pub(crate) use bucket::Settings;
 use bytes::Bytes;
-pub(crate) use failure::element;
+pub(crate) use class::Availability;
+pub(crate) use documents::is_document;
+pub(crate) use failure::{element, is_word};
 pub(crate) use s3::S3;
 
 use crate::{
@@ -33,9 +39,15 @@ const PAGES_MAX: usize = 10_000;
 const NAMES_MAX: usize = 4_000_000;
 
 pub(crate) struct Page {
-    /// Names and sizes, in order.
-    pub objects: Vec<(String, u64)>,
+    /// In the order of their names.
+    pub objects: Vec<(String, Listed)>,
     pub next: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Listed {
+    pub size: u64,
+    pub availability: Availability,
 }
 
 #[async_trait]
@@ -52,6 +64,10 @@ pub(crate) trait Store: Send + Sync {
 
     /// Succeeds if the object does not exist.
     async fn delete(&self, name: &str) -> Result<()>;
+
+    async fn settings(&self) -> Settings {
+        Settings::default()
+    }
 
     /// The clock by which pins expire.
     fn now_ms(&self) -> u64 {
@@ -99,7 +115,12 @@ impl dyn Store {
         }
     }
 
+    /// Names and sizes.
     pub(crate) async fn list<N: Name>(&self, directory: &str) -> Result<BTreeMap<N, u64>> {
+        self.objects(directory).await.map(sizes)
+    }
+
+    pub(crate) async fn objects<N: Name>(&self, directory: &str) -> Result<BTreeMap<N, Listed>> {
         self.scan(directory, None, |_| false).await
     }
 
@@ -112,7 +133,7 @@ impl dyn Store {
         let beyond = |name: &EntryName| !(Bound::Unbounded, times.1).contains(&name.time_ms);
         let mut names = self.scan(kind.directory(), after.as_deref(), beyond).await?;
         names.retain(|name, _| name.kind == kind && times.contains(&name.time_ms));
-        Ok(names)
+        Ok(sizes(names))
     }
 
     async fn scan<N: Name>(
@@ -120,11 +141,11 @@ impl dyn Store {
         directory: &str,
         mut after: Option<&str>,
         beyond: impl Fn(&N) -> bool,
-    ) -> Result<BTreeMap<N, u64>> {
+    ) -> Result<BTreeMap<N, Listed>> {
         let (mut names, mut token) = (BTreeMap::new(), None);
         for _ in 0..PAGES_MAX {
             let page = self.page(directory, after.take(), token).await?;
-            names.extend(page.objects.iter().filter_map(|(name, size)| Some((N::parse(name)?, *size))));
+            names.extend(page.objects.iter().filter_map(|(name, listed)| Some((N::parse(name)?, *listed))));
             token = page.next;
             if token.is_none() || names.keys().next_back().is_some_and(&beyond) {
                 return Ok(names);
@@ -136,4 +157,8 @@ impl dyn Store {
         let answer = format!("with too many objects in {directory}/");
         Err(Error::Service { target: self.target().to_string(), action: "list", answer })
     }
+}
+
+fn sizes<N: Ord>(objects: BTreeMap<N, Listed>) -> BTreeMap<N, u64> {
+    objects.into_iter().map(|(name, listed)| (name, listed.size)).collect()
 }

@@ -15,14 +15,14 @@ use futures::{FutureExt, future::maybe_done};
 use object_store::{
     GetOptions, ObjectStore, ObjectStoreExt, RetryConfig,
     aws::{AmazonS3, AmazonS3Builder, Checksum},
-    list::{PaginatedListOptions, PaginatedListStore},
     path::Path,
 };
 
 use super::{
-    Page, Store,
+    Availability, Listed, Page, Settings, Store,
+    bucket::Bucket,
     clock::ServiceClock,
-    failure::Failure,
+    failure::{Failure, is_word},
     transport::{ANSWER_TIMEOUT, Transport},
 };
 use crate::{Error, Result, Target};
@@ -37,6 +37,7 @@ pub(crate) struct S3 {
     target: Target,
     /// Empty, or ends with a slash.
     root: String,
+    bucket: Bucket,
     client: AmazonS3,
     /// Buckets with Object Lock demand a checksum header, which some other services reject.
     checksumming: AmazonS3,
@@ -49,9 +50,11 @@ impl S3 {
     pub(crate) fn new(target: &Target, client: reqwest::Client) -> Result<Self> {
         target.check()?;
         let clock = Arc::new(ServiceClock::default());
+        let transport = Transport::new(client, clock.clone());
         // With a key and an endpoint, the builder consults neither the environment nor instance metadata.
         let mut builder = AmazonS3Builder::new()
             .with_endpoint(target.endpoint())
+            .with_virtual_hosted_style_request(target.is_virtual_hosted())
             .with_allow_http(true)
             .with_region(&target.region)
             .with_bucket_name(&target.bucket)
@@ -59,14 +62,15 @@ impl S3 {
             .with_secret_access_key(&target.secret)
             .with_disable_bulk_delete(true)
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-            .with_http_connector(Transport { client, clock: clock.clone() });
+            .with_http_connector(transport.clone());
         if let Some(token) = &target.token {
             builder = builder.with_token(token);
         }
         let build = |builder: AmazonS3Builder| builder.build().map_err(|error| Error::Target(error.to_string()));
         Ok(Self {
             target: target.clone(),
-            root: if target.prefix.is_empty() { String::new() } else { format!("{}/", target.prefix) },
+            root: target.root(),
+            bucket: Bucket::new(target, transport)?,
             client: build(builder.clone())?,
             checksumming: build(builder.with_checksum_algorithm(Checksum::SHA256))?,
             needs_checksum: AtomicBool::new(false),
@@ -79,21 +83,30 @@ impl S3 {
         Path::parse(format!("{}{name}", self.root)).expect("the prefix was checked")
     }
 
+    /// For services whose error does not name it.
+    async fn class_of(&self, name: &str) -> Option<String> {
+        let key = format!("{}{name}", self.root);
+        let listing = self.bucket.list(&key, &[("max-keys", "1")]).await.ok()?;
+        let object = listing.contents.into_iter().find(|object| object.key == key)?;
+        object.storage_class.filter(|class| is_word(class))
+    }
+
     /// Every request is idempotent, because a name is only ever written with one content.
-    async fn retry<T, F>(&self, action: &'static str, name: &str, request: impl Fn() -> F) -> Result<T>
+    async fn retry<T, E, F>(&self, action: &'static str, name: &str, request: impl Fn() -> F) -> Result<T>
     where
-        F: Future<Output = object_store::Result<T>>,
+        F: Future<Output = Result<T, E>>,
+        E: Into<Failure>,
     {
         let (began, mut retries) = (Instant::now(), 0);
         let was_working = lock(&self.succeeded).is_some_and(|succeeded| succeeded.elapsed() < PATIENCE);
         loop {
             let attempted = Instant::now();
-            let failure = match request().await {
+            let failure: Failure = match request().await {
                 Ok(output) => {
                     *lock(&self.succeeded) = Some(Instant::now());
                     return Ok(output);
                 }
-                Err(error) => Failure::of(&error),
+                Err(error) => error.into(),
             };
             let patient = match *lock(&self.succeeded) {
                 Some(succeeded) => succeeded.max(began).elapsed() < PATIENCE,
@@ -137,27 +150,32 @@ impl Store for S3 {
     }
 
     async fn get(&self, name: &str, range: Range<u64>) -> Result<(Bytes, u64)> {
-        self.retry("read", name, || async {
+        let read = self.retry("read", name, || async {
             let options = GetOptions::new().with_range(Some(range.clone()));
             let object = self.client.get_opts(&self.path(name), options).await?;
             let size = object.meta.size;
-            Ok((object.bytes().await?, size))
-        })
-        .await
+            object.bytes().await.map(|bytes| (bytes, size))
+        });
+        match read.await {
+            Err(Error::Archived { object, class: None }) => {
+                Err(Error::Archived { object, class: self.class_of(name).await })
+            }
+            result => result,
+        }
     }
 
     async fn page(&self, directory: &str, after: Option<&str>, token: Option<String>) -> Result<Page> {
         let prefix = format!("{}{directory}/", self.root);
-        let options = PaginatedListOptions {
-            offset: after.map(|name| format!("{}{name}", self.root)),
-            delimiter: Some("/".into()),
-            page_token: token,
-            ..PaginatedListOptions::default()
-        };
-        let page = self.retry("list", directory, || self.client.list_paginated(Some(&prefix), options.clone())).await?;
-        let objects = (page.result.objects.iter())
-            .filter_map(|object| Some((object.location.as_ref().strip_prefix(&self.root)?.into(), object.size)));
-        Ok(Page { objects: objects.collect(), next: page.page_token.filter(|token| !token.is_empty()) })
+        let after = after.map(|name| format!("{}{name}", self.root));
+        let mut options = Vec::new();
+        options.extend(token.as_deref().map(|token| ("continuation-token", token)));
+        options.extend(after.as_deref().map(|key| ("start-after", key)));
+        let listing = self.retry("list", directory, || self.bucket.list(&prefix, &options)).await?;
+        let objects = listing.contents.iter().filter_map(|object| {
+            let availability = Availability::of(object.storage_class.as_deref());
+            Some((object.key.strip_prefix(&self.root)?.into(), Listed { size: object.size, availability }))
+        });
+        Ok(Page { objects: objects.collect(), next: listing.next_continuation_token.filter(|token| !token.is_empty()) })
     }
 
     async fn delete(&self, name: &str) -> Result<()> {
@@ -165,6 +183,10 @@ impl Store for S3 {
             Err(error) if error.is_missing() => Ok(()),
             result => result,
         }
+    }
+
+    async fn settings(&self) -> Settings {
+        self.bucket.settings().await
     }
 
     fn service_time_ms(&self) -> Option<u64> {

@@ -1,5 +1,12 @@
 //! Sends `object_store`'s requests with the caller's client. Timeouts limit silence, so that slow links work.
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use futures::stream;
@@ -20,11 +27,21 @@ const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
-    pub client: reqwest::Client,
-    pub clock: Arc<ServiceClock>,
+    client: reqwest::Client,
+    clock: Arc<ServiceClock>,
+    saw_delete_marker: Arc<AtomicBool>,
 }
 
 impl Transport {
+    pub(super) fn new(client: reqwest::Client, clock: Arc<ServiceClock>) -> Self {
+        Self { client, clock, saw_delete_marker: Arc::default() }
+    }
+
+    /// Only a bucket with versions makes delete markers.
+    pub(super) fn has_seen_delete_marker(&self) -> bool {
+        self.saw_delete_marker.load(Relaxed)
+    }
+
     async fn send(&self, request: HttpRequest) -> Result<reqwest::Response, Failure> {
         let (head, body) = request.into_parts();
         let mut body = body.collect().await.map_err(|_| Failure::Malformed)?.to_bytes();
@@ -53,9 +70,12 @@ impl Transport {
         }
     }
 
-    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
+    pub(super) async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
         let mut response = self.send(request).await?;
         self.clock.observe(response.headers());
+        if response.headers().get("x-amz-delete-marker").is_some_and(|value| value == "true") {
+            self.saw_delete_marker.store(true, Relaxed);
+        }
         let announced = response.content_length().and_then(|length| usize::try_from(length).ok());
         let mut body = Vec::with_capacity(announced.unwrap_or(0).min(RESPONSE_BYTES_MAX));
         let stalled = |_| Failure::silent(STALL_TIMEOUT);

@@ -16,14 +16,22 @@ use tokio::sync::{Notify, Semaphore};
 use crate::{
     Error, Repository, Result, Target,
     error::MISSING,
-    store::{Page, Store},
+    store::{Availability, Listed, Page, Store},
 };
 
 #[derive(Clone, Default)]
 pub(super) struct Bucket {
     pub objects: BTreeMap<String, Vec<u8>>,
     pub requests: Vec<String>,
+    /// Of the objects that are not in the standard class.
+    classes: BTreeMap<String, Class>,
     elapsed_ms: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Class {
+    name: &'static str,
+    is_readable: bool,
 }
 
 pub(super) struct Memory {
@@ -62,6 +70,13 @@ impl Memory {
 
     pub(super) fn alter(&self, name: &str, at: usize) {
         self.bucket().objects.get_mut(name).unwrap()[at] ^= 1;
+    }
+
+    /// Moves the objects that start with `prefix` to a storage class, as a lifecycle rule does.
+    pub(super) fn transition(&self, prefix: &str, class: &'static str, is_readable: bool) {
+        for name in self.names(prefix) {
+            self.bucket().classes.insert(name, Class { name: class, is_readable });
+        }
     }
 
     /// The number of requests that start with `prefix` since the last call.
@@ -119,6 +134,9 @@ impl Store for Memory {
     async fn get(&self, name: &str, range: Range<u64>) -> Result<(Bytes, u64)> {
         let bucket = self.request("get", name).await?;
         let object = bucket.objects.get(name).ok_or_else(|| Error::damaged(name, MISSING))?;
+        if let Some(class) = bucket.classes.get(name).filter(|class| !class.is_readable) {
+            return Err(Error::Archived { object: name.into(), class: Some(class.name.into()) });
+        }
         let [start, end] = [range.start, range.end].map(|at| object.len().min(at.try_into().unwrap()));
         Ok((Bytes::copy_from_slice(&object[start..end]), object.len() as u64))
     }
@@ -127,7 +145,10 @@ impl Store for Memory {
         let bucket = self.request("list", directory).await?;
         let objects: Vec<_> = (bucket.objects.iter())
             .filter(|(name, _)| name.starts_with(directory) && Some(name.as_str()) > token.as_deref().or(after))
-            .map(|(name, bytes)| (name.clone(), bytes.len() as u64))
+            .map(|(name, bytes)| {
+                let availability = Availability::of(bucket.classes.get(name).map(|class| class.name));
+                (name.clone(), Listed { size: bytes.len() as u64, availability })
+            })
             .take(10)
             .collect();
         Ok(Page { next: objects.get(9).map(|(name, _)| name.clone()), objects })

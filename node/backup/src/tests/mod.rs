@@ -3,10 +3,15 @@ mod memory;
 mod keys;
 mod writing;
 mod damage;
+mod archived;
+mod full;
 mod pruning;
 mod model;
 mod golden;
 mod service;
+mod scripted;
+mod addressing;
+mod hazards;
 mod slow;
 
 use std::{sync::Arc, time::Duration};
@@ -131,7 +136,16 @@ fn target(url: &str, variables: &str) -> Result<Target> {
 fn connect(url: &str, variables: &str) -> Repository {
     let target = target(url, variables).unwrap();
     assert!(target.endpoint().starts_with("http://127.0.0.1:"), "tests use only their own servers");
+    Repository::new(&target, http_client()).unwrap()
+}
+
+/// It resolves the names that tests use to loopback.
+fn http_client() -> reqwest::Client {
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).redirect(reqwest::redirect::Policy::none());
-    Repository::new(&target, client.build().unwrap()).unwrap()
+    let mut client =
+        reqwest::Client::builder().no_proxy().tls_certs_only([]).redirect(reqwest::redirect::Policy::none());
+    for name in ["s3.localhost", "vault.s3.localhost", "other.s3.localhost"] {
+        client = client.resolve(name, ([127, 0, 0, 1], 0).into());
+    }
+    client.build().unwrap()
 }

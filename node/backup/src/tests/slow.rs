@@ -46,6 +46,7 @@ impl Server {
         write(&nested.writer(self.home.path()), Kind::Backup, SERIES, 1, b"nested").await.unwrap();
         let (writer, now) = (reader.writer(self.home.path()), store.now_ms());
         writer.probe().await.unwrap();
+        assert_eq!(crate::internal::hazards(&reader).await, []);
         for (time, seed, length) in [(now - 3, 1, MIB), (now - 2, 2, 20 * MIB), (now - 1, 2, 21 * MIB)] {
             write(&writer, Kind::Backup, SERIES, time, &noise(seed, length)).await.unwrap();
         }
@@ -107,6 +108,15 @@ async fn garage() {
         matches!(&result, Err(Error::WrongRegion { expected: Some(region), .. }) if region == "garage"),
         "{result:?}"
     );
+    let port = server.variables.split_whitespace().next().unwrap().rsplit(':').next().unwrap();
+    for endpoint in [format!("127.0.0.1:{port}/vault"), format!("vault.s3.localhost:{port}")] {
+        let typed = target("s3://vault/a b+é%", &format!("{} AWS_ENDPOINT_URL=http://{endpoint}", server.variables));
+        let located = crate::internal::locate(typed.unwrap(), &http_client()).await.unwrap();
+        let same = Repository::new(&located, http_client()).unwrap().open(&[TENANT], verify).await.unwrap();
+        let entry = write(&same.writer(server.home.path()), Kind::Journal, SERIES, 1, b"entry").await.unwrap();
+        assert_eq!(read(&reader, &entry, "data").await.unwrap(), b"entry");
+        same.store().delete(&entry.name.to_string()).await.unwrap();
+    }
     server.administer("garage -c garage.toml bucket set-quotas vault --max-size 4MiB");
     server.check_full(&reader, "is full").await;
 

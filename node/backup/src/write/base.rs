@@ -1,15 +1,17 @@
 //! Chooses and pins the packs that a new backup may reuse.
 use std::collections::BTreeMap;
 
+use futures::{StreamExt, stream};
+
 use super::Writer;
 use crate::{
     EntryId, Kind, Result,
-    archive::Archive,
     manifest::Section,
     name::{PackName, PinName},
     pack::Pack,
     pin::UPLOAD_PIN_MS,
     retention::SKEW_MS,
+    store::{Availability, REQUESTS},
 };
 
 #[derive(Default)]
@@ -30,7 +32,7 @@ impl Base {
             cached_ms = pin.expires_ms.saturating_sub(UPLOAD_PIN_MS);
             sources.push((pin.to_string(), packs));
         }
-        if !put_only && let Some((time_ms, object, packs)) = newest(archive, series).await? {
+        if !put_only && let Some((time_ms, object, packs)) = newest(writer, series).await? {
             // A later backup may be a full one, made to leave the cached packs behind.
             if time_ms > cached_ms {
                 sources.clear();
@@ -48,23 +50,50 @@ impl Base {
             }
         }
         if !put_only {
-            let present = store.list::<PackName>("packs").await?;
-            by_name.retain(|name, pack| present.get(name) == Some(&pack.size.into()));
+            by_name = readable(writer, by_name).await?;
         }
         let packs = without_sparse(by_name.into_values().collect(), store.pack_bytes() as u64);
         Ok(Self { packs, pin: Some(pin), put_only })
     }
 }
 
-/// The time, name and index of the newest backup of `series`, or else of any.
+/// Those of `packs` that a restore could fetch at once.
+async fn readable(writer: &Writer, packs: BTreeMap<PackName, Pack>) -> Result<BTreeMap<PackName, Pack>> {
+    let store = &writer.archive.store;
+    let present = store.objects::<PackName>("packs").await?;
+    let (mut readable, mut doubtful) = (BTreeMap::new(), Vec::new());
+    for (name, pack) in packs {
+        let listed = present.get(&name).filter(|listed| listed.size == u64::from(pack.size));
+        match listed.map(|listed| listed.availability) {
+            Some(Availability::Online) => drop(readable.insert(name, pack)),
+            Some(Availability::Unknown) => doubtful.push((name, pack)),
+            Some(Availability::Archived) | None => {}
+        }
+    }
+    let mut reads = stream::iter(doubtful)
+        .map(|(name, pack)| async move { (name, pack, store.exists(&name.to_string()).await) })
+        .buffer_unordered(REQUESTS);
+    while let Some((name, pack, is_readable)) = reads.next().await {
+        if is_readable? {
+            readable.insert(name, pack);
+        }
+    }
+    Ok(readable)
+}
+
+/// The time, name and index of the previous backup if the caller knows it, or else of the newest of `series` or of any.
 ///
 /// If that is unreadable there is no base: an older backup may have damage that the newest had left behind.
-async fn newest(archive: &Archive, series: &[u8; 32]) -> Result<Option<(u64, String, Vec<Pack>)>> {
-    let names = archive.store.entries(Kind::Backup, ..archive.store.now_ms() + SKEW_MS).await?;
-    let tag = archive.series_tag(series);
-    let Some((name, size)) = names.into_iter().max_by_key(|(name, _)| (name.series == tag, *name)) else {
-        return Ok(None);
+async fn newest(writer: &Writer, series: &[u8; 32]) -> Result<Option<(u64, String, Vec<Pack>)>> {
+    let (archive, store) = (&writer.archive, &writer.archive.store);
+    let found = if let Some(previous) = writer.previous {
+        store.entries(Kind::Backup, ..).await?.into_iter().find(|(name, _)| name.id == previous)
+    } else {
+        let names = store.entries(Kind::Backup, ..store.now_ms() + SKEW_MS).await?;
+        let tag = archive.series_tag(series);
+        names.into_iter().max_by_key(|(name, _)| (name.series == tag, *name))
     };
+    let Some((name, size)) = found else { return Ok(None) };
     match async { archive.section(&archive.entry(name, size).await?, Section::Index).await }.await {
         Err(error) if error.is_unreadable() => Ok(None),
         packs => Ok(Some((name.time_ms, name.to_string(), packs?))),

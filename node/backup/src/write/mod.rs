@@ -16,11 +16,23 @@ use crate::{EntryId, Error, Kind, Listing, Pruned, Result, Retention, archive::A
 pub struct Writer {
     archive: Archive,
     cache: Cache,
+    previous: Option<EntryId>,
+}
+
+/// Tells `writer` what other writers have done, which it cannot learn reliably from the repository.
+///
+/// `generation` must change with each request for a full backup. A put-only writer cannot see that another has made
+/// one, and would go on reusing the packs in its cache. `previous` is the backup that was made last, whatever the
+/// clocks that dated it and the earlier ones.
+#[must_use]
+pub fn continuing(mut writer: Writer, generation: &[u8], previous: Option<EntryId>) -> Writer {
+    writer.cache.generation = generation.to_vec();
+    Writer { previous, ..writer }
 }
 
 impl Writer {
     pub(crate) fn new(archive: Archive, cache_dir: PathBuf) -> Self {
-        Self { cache: Cache::new(&archive, cache_dir), archive }
+        Self { cache: Cache::new(&archive, cache_dir), archive, previous: None }
     }
 
     /// Starts an entry. A backup reuses the chunks of the newest backup and of an interrupted upload.
@@ -59,20 +71,28 @@ impl Writer {
         prune(&self.archive, retention, now_ms, dry_run).await
     }
 
-    /// Fails if the key files are gone or replaced, because no one could decrypt a new backup.
     async fn may_read(&self) -> Result<bool> {
-        let store = &self.archive.store;
-        let attempt = async {
-            let (names, target) = (store.list::<KeyName>("keys").await?, store.target().to_string());
-            match names.keys().find(|name| name.repository == self.archive.key.tag()) {
-                Some(name) => store.exists(&name.to_string()).await,
-                None if names.is_empty() => Err(Error::NoRepository { target }),
-                None => Err(Error::WrongKey { target }),
-            }
-        };
-        match attempt.await {
+        match self.check_keys().await {
             Err(Error::Denied { .. }) => Ok(false),
-            result => result.map(|_| true),
+            result => result.map(|()| true),
         }
+    }
+
+    /// Fails if the key files are gone, replaced or archived, because no one could decrypt a new backup.
+    async fn check_keys(&self) -> Result<()> {
+        let store = &self.archive.store;
+        let (names, target) = (store.list::<KeyName>("keys").await?, store.target().to_string());
+        let mut failure = if names.is_empty() { Error::NoRepository { target } } else { Error::WrongKey { target } };
+        for name in names.keys() {
+            if name.repository != self.archive.key.tag() {
+                continue;
+            }
+            match store.get(&name.to_string(), 0..1).await {
+                Ok(_) | Err(Error::Damaged { .. }) => return Ok(()),
+                Err(error @ Error::Archived { .. }) => failure = error,
+                Err(error) => return Err(error),
+            }
+        }
+        Err(failure)
     }
 }

@@ -21,7 +21,7 @@ use crate::{
     name::{EntryName, PackName, PinName, TIME_MS_MAX},
     pack::{OpenPack, Pack},
     pin::{CACHE_PIN_MS, UPLOAD_PIN_MS},
-    store::TRANSFERS,
+    store::{Availability, TRANSFERS},
     task::{joined, spawn},
 };
 
@@ -121,7 +121,8 @@ impl Upload {
         self.settle(0).await?;
         self.renew_pin().await?;
 
-        let Self { writer: Writer { archive, cache }, kind, id, header, chunker, open, mut packs, streams, .. } = self;
+        let Self { writer: Writer { archive, cache, .. }, kind, id, header, chunker, open, mut packs, streams, .. } =
+            self;
         let name = EntryName { kind, time_ms, id, series: archive.series_tag(&header.series) };
         let key = archive.key.clone();
         let (sealed, packs) = blocking(move || {
@@ -216,10 +217,18 @@ fn names(packs: &[Pack]) -> Vec<PackName> {
 
 /// Pins do not stop a lifecycle rule, a person or a pruner with a wrong clock.
 async fn check_present(archive: &Archive, packs: &[Pack]) -> Result<()> {
-    let present = archive.store.list::<PackName>("packs").await?;
-    packs.iter().filter_map(Pack::object).try_for_each(|(name, size)| match present.get(&name) {
-        Some(&actual) if actual == size => Ok(()),
-        Some(_) => Err(Error::damaged(name, WRONG_SIZE)),
-        None => Err(Error::damaged(name, MISSING)),
-    })
+    let present = archive.store.objects::<PackName>("packs").await?;
+    for pack in packs {
+        let Some((name, size)) = pack.object() else { continue };
+        match present.get(&name) {
+            None => return Err(Error::damaged(name, MISSING)),
+            Some(listed) if listed.size != size => return Err(Error::damaged(name, WRONG_SIZE)),
+            // The failed read names the class.
+            Some(listed) if listed.availability == Availability::Archived => {
+                archive.store.get(&name.to_string(), 0..1).await?;
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(())
 }
