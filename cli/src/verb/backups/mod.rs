@@ -1,6 +1,7 @@
 //! `bocage backups`: copies of an app at an S3 service outside the mesh.
 
 mod set;
+mod containment;
 mod now;
 mod list;
 mod verify;

@@ -14,7 +14,7 @@ use clap::Args;
 use http::Method;
 use serde_json::json;
 
-use super::{Recovery, now, period, prune::confirm_loss, warn_of_bucket_settings};
+use super::{Recovery, containment::must_be_outside, now, period, prune::confirm_loss, warn_of_bucket_settings};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -75,6 +75,7 @@ impl Set {
                 .next("use a minute to 100 years"));
         }
         let location = location.located().await?;
+        must_be_outside(&app, &self.app, &location.target).await?;
         let reader = vault::create(&location, &app.tenant, &Keys::load(at, &self.keys.files)?).await?;
         must_be_unshared(&reader, &app, &self.app).await?;
         if !self.yes && before.is_none_or(|it| keep < it.keep || it.target != location.target.to_string()) {

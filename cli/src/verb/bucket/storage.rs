@@ -4,7 +4,10 @@ use std::time::{Duration, Instant};
 
 use bocage_node::{
     control::api::App,
-    hosting::buckets::{POOL, Status, keys::Keyring},
+    hosting::buckets::{
+        POOL, Status,
+        keys::{KeyId, Keyring},
+    },
 };
 use bocage_protocol::{cell::rollout::Intent, id::CellId};
 
@@ -74,6 +77,20 @@ impl<'a> Account<'a> {
             _ => Err(Failure::new(Exit::NotFound, "not-found", format!("you have no bucket {name:?}"))
                 .next("see `bocage bucket list`, or create it with `bocage bucket create`")),
         }
+    }
+
+    /// The app and the cell in which `bucket` is, for a request with the tenant's access key `id`.
+    ///
+    /// `None` if the key is not from this mesh. The tenant may have a bucket of the same name in another.
+    pub(crate) async fn locate(self, bucket: &str, id: &str, key: &KeyId) -> Result<Option<(String, CellId)>, Failure> {
+        let Some(storage) = self.storage(&key.app).await? else { return Ok(None) };
+        let keyring = storage.keys().await?;
+        if !keyring.keys.contains_key(id) {
+            return Ok(None);
+        }
+        let is_linked = key.is_tenant_wide && keyring.linked.contains(bucket);
+        let holder = if is_linked { self.storage(bucket).await? } else { Some(storage) };
+        Ok(holder.map(|holder| (holder.app, holder.cell)))
     }
 
     /// Before an app is deleted: takes a bucket from the tenant-wide keys, or with the pool, those from all buckets.

@@ -80,6 +80,8 @@ fn nodes_that_may_only_write_back_up_shared_buckets_and_one_returns_alone() {
         "export RCLONE_CONFIG_OWN_{{TYPE=s3,PROVIDER=Other,ENDPOINT={endpoint},ACCESS_KEY_ID={id},SECRET_ACCESS_KEY={secret}}}"
     );
     mesh.vault(&format!("{tenant}; for it in one two; do echo $it | rclone rcat own:$it/note; done"));
+    let own = format!("AWS_ENDPOINT_URL={endpoint} AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret}");
+    mesh.tries(&format!("{own} bocage backups set s3 s3://one/all")).failed(2, &["is inside s3"]);
     mesh.vault(
         "export GARAGE_CONFIG_FILE=garage/garage.toml
         export BOCAGE_BACKUP_ACCESS_KEY_ID=GK$(printf %024d 1) BOCAGE_BACKUP_SECRET_ACCESS_KEY=$(printf %064d 1)
