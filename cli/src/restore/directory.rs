@@ -15,7 +15,7 @@ use bocage_volume::Replay;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 
-use super::Source;
+use super::{Source, scratch::Scratch};
 use crate::{
     failure::{Exit, Failure},
     say::Say,
@@ -76,7 +76,7 @@ pub(crate) async fn unpack(source: &Source, paths: &[PathBuf], directory: &Path,
         return Err(absent(path));
     }
     create_empty(directory)?;
-    let scratch = tempfile::Builder::new().prefix("incomplete-").tempdir_in(directory).map_err(failed)?;
+    let scratch = Scratch::inside(directory).map_err(failed)?;
     let root = scratch.path().join("files");
     fs::create_dir(&root).map_err(failed)?;
     let secrets: Value = source.secrets.iter().map(|(name, value)| (name, bytes(value))).collect();
@@ -103,7 +103,7 @@ pub(crate) async fn unpack(source: &Source, paths: &[PathBuf], directory: &Path,
         };
         bridge::consume(source.open(part, say).await?, work).await.map_err(failed)?;
     }
-    if let Some(path) = wanted.0.iter().find(|path| root.join(path).symlink_metadata().is_err()) {
+    if let Some(path) = wanted.0.iter().find(|path| is_absent(&root.join(path))) {
         return Err(absent(path));
     }
     let publish = || {
@@ -112,6 +112,11 @@ pub(crate) async fn unpack(source: &Source, paths: &[PathBuf], directory: &Path,
             .try_for_each(|entry| entry.and_then(|it| fs::rename(it.path(), directory.join(it.file_name()))))
     };
     publish().map_err(failed)
+}
+
+/// Only a volume has directories that their owner cannot search, and extracting it fails on a path that it lacks.
+fn is_absent(path: &Path) -> bool {
+    path.symlink_metadata().is_err_and(|error| error.kind() != io::ErrorKind::PermissionDenied)
 }
 
 /// Only its owner may enter a new one, because it will hold secrets.
@@ -172,4 +177,50 @@ pub(crate) fn documents(capture: &Capture) -> [(&'static str, Value); 2] {
 
 fn bytes(value: &[u8]) -> Value {
     str::from_utf8(value).map_or_else(|_| json!({ "base64": BASE64.encode(value) }), Value::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
+    use super::*;
+
+    /// Capabilities belong to a thread, so modes bind this one even if the tests run as root.
+    fn without_privileges(test: fn()) {
+        let thread = std::thread::spawn(move || {
+            let mut sets = capabilities(None).unwrap();
+            sets.effective = CapabilitySet::empty();
+            set_capabilities(None, sets).unwrap();
+            test();
+        });
+        thread.join().unwrap();
+    }
+
+    #[test]
+    fn a_file_below_a_closed_directory_counts_as_restored_and_is_not_left_behind() {
+        without_privileges(|| {
+            let (output, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+            let set_mode = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+            let scratch = Scratch::inside(output.path()).unwrap();
+            for mode in [0o555, 0o600, 0o000] {
+                let outer = scratch.path().join(format!("{mode:o}"));
+                let file = outer.join("inner/file");
+                fs::create_dir_all(outer.join("inner")).unwrap();
+                fs::write(&file, "text").unwrap();
+                set_mode(&outer.join("inner"), mode);
+                set_mode(&outer, mode);
+                assert_eq!(file.exists(), mode == 0o555, "the mode binds this thread");
+                assert!(!is_absent(&file));
+            }
+            assert!(is_absent(&scratch.path().join("555/other")));
+
+            set_mode(outside.path(), 0o500);
+            symlink(outside.path(), scratch.path().join("link")).unwrap();
+            drop(scratch);
+            assert_eq!(fs::read_dir(output.path()).unwrap().count(), 0);
+            assert_eq!(outside.path().metadata().unwrap().permissions().mode() & 0o777, 0o500);
+        });
+    }
 }

@@ -4,6 +4,7 @@ mod source;
 mod mesh;
 mod placement;
 mod stores;
+mod scratch;
 pub(crate) mod directory;
 
 use bocage_protocol::id::CellId;
