@@ -87,6 +87,7 @@ pub(crate) async fn download(
         let objects =
             control.download(&format!("{}/parts/objects", restore::holder(control, cell, None).await?)).await?;
         let objects = streams::with_progress(control.say, "exporting the objects".into(), 0, objects);
+        let objects = streams::naming_missing_objects(objects);
         let mut file = File::create(folder.join(OBJECTS)).map_err(failed)?;
         bridge::consume(objects, move |input| io::copy(input, &mut file)).await.map_err(failed)?;
         names.push(OBJECTS.into());

@@ -71,6 +71,13 @@ pub(crate) fn with_progress(say: Say, what: String, total: u64, stream: Reader) 
     }))
 }
 
+/// Warns of the objects that a bucket's archive lacks, once it has been read.
+pub(crate) fn naming_missing_objects(archive: Reader) -> Reader {
+    bocage_s3::internal::watch_for_missing(archive, |missing| {
+        crate::say::warning(format!("the data lacks {missing}\nAn earlier backup or snapshot may have them."));
+    })
+}
+
 /// Keeps the advice of an error that comes from a backup.
 pub(crate) fn failure(what: impl std::fmt::Display, error: &io::Error) -> Failure {
     of_backup(error).unwrap_or_else(|| Failure::io(what, error))

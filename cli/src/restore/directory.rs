@@ -101,7 +101,9 @@ pub(crate) async fn unpack(source: &Source, paths: &[PathBuf], directory: &Path,
                 _ => unpack_tar(input, &wanted, &into),
             }
         };
-        bridge::consume(source.open(part, say).await?, work).await.map_err(failed)?;
+        let input = source.open(part, say).await?;
+        let input = if part == OBJECTS { streams::naming_missing_objects(input) } else { input };
+        bridge::consume(input, work).await.map_err(failed)?;
     }
     if let Some(path) = wanted.0.iter().find(|path| is_absent(&root.join(path))) {
         return Err(absent(path));

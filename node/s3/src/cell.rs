@@ -122,8 +122,6 @@ impl dyn Cell {
     }
 
     pub(crate) async fn load(&self, extent: Extent) -> Result<Bytes> {
-        self.fetch(extent)
-            .await?
-            .ok_or_else(|| s3_error!(InternalError, "No reachable node has an intact copy of this object."))
+        self.fetch(extent).await?.ok_or_else(error::no_copy)
     }
 }

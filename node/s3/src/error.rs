@@ -63,6 +63,23 @@ pub(crate) fn too_few_shards(found: usize, needed: usize) -> Error {
     ))
 }
 
+const NO_COPY: &str = "No reachable node has an intact copy of this object.";
+const NO_OTHER_HOLDER: &str = "The holders that do not answer cannot make up the rest.";
+
+/// A quorum of the voters has answered.
+pub(crate) fn no_copy() -> Error {
+    s3_error!(InternalError, "{NO_COPY}")
+}
+
+pub(crate) fn lost_shards(found: usize, needed: usize) -> Error {
+    unavailable(format_args!("{} {NO_OTHER_HOLDER}", too_few_shards(found, needed).message().unwrap_or_default()))
+}
+
+/// Whether content is gone, as opposed to out of reach.
+pub(crate) fn is_lost(error: &Error) -> bool {
+    error.message().is_some_and(|message| message == NO_COPY || message.ends_with(NO_OTHER_HOLDER))
+}
+
 /// Its code is the usual one, because clients retry by the code.
 pub(crate) fn is_too_few_shards(error: &Error) -> bool {
     error.message().is_some_and(|it| it.starts_with(TOO_FEW_SHARDS))

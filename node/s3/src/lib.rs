@@ -28,6 +28,8 @@ mod status;
 mod planted;
 pub mod archive;
 pub mod error;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(test)]
 mod tests;
 
@@ -54,6 +56,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         cipher::Coding::of(Some(&String::from_utf8_lossy(bytes)), None).is_ok(),
         api::fuzz(bytes),
         archive::is_record(bytes),
+        archive::missing::Scanner::default().feed(bytes).is_some(),
         replica::is_history(bytes),
         wire::decode::<shards::ShardMessage>(bytes).is_ok(),
         shards::Segment::decode(bytes).is_some_and(|it| it.piece(it.chunks().len() - 1).is_some()),

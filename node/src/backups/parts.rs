@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bocage_protocol::{
-    cell::{Answer, Barrier, Capture, CapturedStore, Description, Query, Workload},
+    cell::{Answer, Barrier, Capture, CapturedStore, Description, Query, Workload, history::Incident},
     command::{Command, Reply},
     id::CellId,
 };
+use bocage_s3::internal::watch_for_missing;
 use bocage_task::{
     blocking,
     bridge::{self, Reader},
@@ -15,10 +16,12 @@ use bocage_volume::{GroupId, Source, Span};
 use tokio::time::sleep;
 
 use super::Backups;
-use crate::runtime::BoxError;
+use crate::{history::record_incident, runtime::BoxError};
 
 /// Attempts to read an app's state, which another export can displace.
 const CAPTURE_TRIES_MAX: usize = 10;
+/// The event that names the objects which a backup lacks.
+const EVENT_CHARS_MAX: usize = 400;
 /// The cell's limit for one read.
 const KEYS_PER_READ: u32 = 64;
 
@@ -66,6 +69,17 @@ impl Backups {
         let export = self.workloads.buckets.export(app.cell).ok_or("this node has no copy of the bucket")?;
         let capture = self.capture(app).await?;
         Ok(export.read(blocking(|| crate::workloads::bucket::rows_of(capture)).await))
+    }
+
+    /// Like [`Self::objects`], and records an event if the archive lacks any.
+    pub(super) async fn objects_to_back_up(&self, app: &Description) -> Result<Reader, BoxError> {
+        let archive = self.objects(app).await?;
+        let (host, app) = (self.host.clone(), app.clone());
+        Ok(watch_for_missing(archive, move |missing| {
+            let error = format!("it saves the rest, but not {missing}").chars().take(EVENT_CHARS_MAX).collect();
+            let (host, app) = (host.clone(), app.clone());
+            tokio::spawn(async move { record_incident(&host, &app, Incident::BackupFailed { error }).await });
+        }))
     }
 
     /// It has every write that was acknowledged before the call.

@@ -126,7 +126,7 @@ impl Backups {
         // The data comes first, so that it is of the same moment as the state.
         let mut span = None;
         if state.release.policy.is_bucket() {
-            upload.add(OBJECTS, self.objects(app).await?).await?;
+            upload.add(OBJECTS, self.objects_to_back_up(app).await?).await?;
         } else if !state.release.policy.volumes.is_empty() {
             self.volumes()?.keep_history(GroupId(app.cell.0), window(app)).await?;
             let (base, stream) = self.base(app, None).await?;

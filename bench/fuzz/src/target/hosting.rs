@@ -208,7 +208,13 @@ fn bucket_seeds() -> Seeds {
     let chunked = b"2\r\nab\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n";
     let signed = b"acl\nx-amz-date: 19700101T000000Z\nx-amz-content-sha256: 0\nauthorization: AWS4-HMAC-SHA256 \
         Credential=BK/19700101/US/s3/aws4_request,SignedHeaders=host,Signature=00";
+    let end = br#"{"type":"end","missing":{"count":1,"versions":[{"bucket":"a","key":"b"}]}}"#;
+    let mut archive = vec![0; 512];
+    archive[..9].copy_from_slice(b"_end.json");
+    archive[124..135].copy_from_slice(format!("{:011o}", end.len()).as_bytes());
+    archive.extend(end);
     let mut seeds = named(&[
+        ("archive", &archive),
         ("policy", policy),
         ("form", form),
         ("chunked", chunked),

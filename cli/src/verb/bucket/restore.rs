@@ -8,7 +8,7 @@ use super::{Account, keys};
 use crate::{
     control::encode,
     failure::{Exit, Failure},
-    hosts,
+    hosts, streams,
     verb::deploy,
 };
 
@@ -36,8 +36,9 @@ impl Account<'_> {
                 .next("run the same command again")
         })?;
         let only = only.map(|name| format!("?only={}", encode(name))).unwrap_or_default();
+        let archive = streams::naming_missing_objects(archive.await?);
         self.control
-            .send_stream(&format!("{}/objects/load{only}", hosts::prefix(cell, &gateway.node_id)), archive.await?)
+            .send_stream(&format!("{}/objects/load{only}", hosts::prefix(cell, &gateway.node_id)), archive)
             .await
     }
 

@@ -9,17 +9,22 @@ use std::{
 use bocage_task::bridge::{self, Reader};
 use bytes::{Buf as _, Bytes};
 
-use super::{FORMAT, Record, Settings, Version, to_io};
+use super::{END, FORMAT, Missing, Record, Settings, Version, to_io};
 use crate::{
     Replica, Row,
     cipher::{Coding, MANAGED},
     client::{Client, sealed_size},
+    error,
     index::Index,
     model::{self, Bucket, Extent, Head, Object, Root},
     wire::Stored,
 };
 
+/// The chunks of an object that an export holds while it checks that none is lost. It reads the others twice.
+const HELD_BYTES_MAX: usize = 32 << 20;
+
 type Rows = BTreeMap<Row, Bytes>;
+type Held = BTreeMap<[u8; 32], Bytes>;
 type Tar<'a> = tar::Builder<&'a mut dyn Write>;
 
 /// Pauses a replica's garbage collection, so begin it before taking the snapshot.
@@ -40,23 +45,30 @@ impl Export {
         Ok(self.read(index))
     }
 
-    /// Open multipart uploads are left out.
+    /// Open multipart uploads are left out. So are versions whose content is lost, which the last entry names.
     #[must_use]
     pub fn read(self, index: Rows) -> Reader {
         let index = Client::new(Arc::new(Index::captured(index.into(), self.replica.page_reader())), "");
         bridge::produce(move |output| {
-            let mut tar = Tar::new(output);
+            let (mut tar, mut missing) = (Tar::new(output), Missing::default());
             scan::<Root>(&index, Row::root()).try_for_each(|root| root?.1.check().map(drop).map_err(to_io))?;
             for bucket in scan::<Bucket>(&index, Row::bucket("")) {
                 let (name, bucket) = bucket?;
-                self.bucket(&mut tar, &index, &name, bucket)?;
+                self.bucket(&mut tar, &index, &name, bucket, &mut missing)?;
             }
-            record(&mut tar, "_end.json", &Record::End)?;
+            record(&mut tar, END, &Record::End { missing })?;
             tar.finish()
         })
     }
 
-    fn bucket(&self, tar: &mut Tar<'_>, index: &Client, name: &str, bucket: Bucket) -> io::Result<()> {
+    fn bucket(
+        &self,
+        tar: &mut Tar<'_>,
+        index: &Client,
+        name: &str,
+        bucket: Bucket,
+        missing: &mut Missing,
+    ) -> io::Result<()> {
         let format = if bucket.is_upgraded() { FORMAT } else { 1 };
         let Bucket { versioning, is_public, documents, .. } = bucket;
         let documents = documents.iter().map(|(kind, text)| (*kind, String::from_utf8_lossy(&text.0).into())).collect();
@@ -67,18 +79,31 @@ impl Export {
             let key = &key;
             let older: Vec<(_, Object)> = scan(index, Row::versions(name, key)).collect::<Result<_, _>>()?;
             for (_, object) in older.into_iter().rev().filter(|it| it.1.sequence < newest.sequence) {
-                self.version(tar, name, key, object, false)?;
+                self.version(tar, name, key, object, false, missing)?;
             }
             let is_directory = scan::<Head>(index, Row::head(name, &format!("{key}/"))).next().transpose()?.is_some();
-            self.version(tar, name, key, newest, is_path(key) && !is_directory)?;
+            self.version(tar, name, key, newest, is_path(key) && !is_directory, missing)?;
         }
         Ok(())
     }
 
-    fn version(&self, tar: &mut Tar<'_>, bucket: &str, key: &str, object: Object, by_key: bool) -> io::Result<()> {
+    fn version(
+        &self,
+        tar: &mut Tar<'_>,
+        bucket: &str,
+        key: &str,
+        object: Object,
+        by_key: bool,
+        missing: &mut Missing,
+    ) -> io::Result<()> {
         let Object { sequence, is_versioned, is_marker, content, mut attributes } = object;
         let (id, extent) = (model::id(sequence), content.extent);
         let named = |error| io::Error::other(format!("cannot read {key:?} in {bucket}: {error}"));
+        // An entry cannot be taken back once its header is written.
+        let Some(held) = self.check(extent).map_err(named)? else {
+            missing.add(bucket, key, is_versioned.then_some(id));
+            return Ok(());
+        };
         let coding = Coding::of(attributes.encryption.as_deref(), None).map_err(to_io).map_err(named)?;
         if matches!(coding, Coding::Managed(_)) {
             attributes.encryption = Some(MANAGED.into());
@@ -106,25 +131,50 @@ impl Export {
         if is_marker {
             return Ok(());
         }
-        let data = Chunks { export: self, coding, pending: vec![extent], chunk: Bytes::new() };
+        let data = Chunks { export: self, held, coding, pending: vec![extent], chunk: Bytes::new() };
         tar.append_data(&mut header(size, content.modified_ms), path, data).map_err(named)
+    }
+
+    /// Reads every chunk below `extent`, and returns the first ones by their hashes. `None` if one is lost.
+    fn check(&self, extent: Extent) -> io::Result<Option<Held>> {
+        let (mut pending, mut held, mut read_bytes) = (vec![extent], Held::new(), 0usize);
+        while let Some(extent) = pending.pop() {
+            if extent.depth == 0 && extent.size == 0 {
+                continue;
+            }
+            let chunk = match bridge::wait(async { Ok(self.replica.load(extent).await) })? {
+                Err(error) if error::is_lost(&error) => return Ok(None),
+                loaded => loaded.map_err(to_io)?,
+            };
+            if extent.depth > 0 {
+                pending.extend(extent.children(&chunk).map_err(to_io)?.into_iter().rev());
+            }
+            read_bytes = read_bytes.saturating_add(chunk.len());
+            if read_bytes <= HELD_BYTES_MAX {
+                held.insert(extent.hash, chunk);
+            }
+        }
+        Ok(Some(held))
     }
 
     fn load(&self, extent: Extent) -> io::Result<Bytes> {
         bridge::wait(async { self.replica.load(extent).await.map_err(to_io) })
-    }
-
-    fn children(&self, extent: Extent) -> io::Result<Vec<Extent>> {
-        extent.children(&self.load(extent)?).map_err(to_io)
     }
 }
 
 /// An object's content. `pending` is a stack.
 struct Chunks<'a> {
     export: &'a Export,
+    held: Held,
     coding: Coding,
     pending: Vec<Extent>,
     chunk: Bytes,
+}
+
+impl Chunks<'_> {
+    fn load(&mut self, extent: Extent) -> io::Result<Bytes> {
+        self.held.remove(&extent.hash).map_or_else(|| self.export.load(extent), Ok)
+    }
 }
 
 impl Read for Chunks<'_> {
@@ -133,9 +183,11 @@ impl Read for Chunks<'_> {
             && let Some(extent) = self.pending.pop()
         {
             if extent.depth > 0 {
-                self.pending.extend(self.export.children(extent)?.into_iter().rev());
+                let children = extent.children(&self.load(extent)?).map_err(to_io)?;
+                self.pending.extend(children.into_iter().rev());
             } else if extent.size > 0 {
-                self.chunk = self.coding.open(self.export.load(extent)?).map_err(to_io)?;
+                let stored = self.load(extent)?;
+                self.chunk = self.coding.open(stored).map_err(to_io)?;
             }
         }
         (&mut self.chunk).reader().read(buffer)

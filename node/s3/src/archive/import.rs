@@ -15,7 +15,7 @@ use s3s::{
 };
 use tokio::{sync::mpsc, task::JoinSet};
 
-use super::{FORMAT, Record, Settings, Version, to_io};
+use super::{FORMAT, RECORD_BYTES_MAX, Record, Settings, Version, to_io};
 use crate::{
     Data, Gateway, Result,
     cipher::{self, Coding, MANAGED},
@@ -25,8 +25,6 @@ use crate::{
     model::{Bucket, Content, Document, Object},
 };
 
-/// A JSON entry of a bucket's archive.
-const RECORD_BYTES_MAX: u64 = 1 << 20;
 /// Objects that an import stores at once.
 const OBJECTS_MAX: usize = 16;
 const PIECE_BYTES: u64 = 256 << 10;
@@ -72,8 +70,8 @@ impl Import {
                         (bucket, is_found) = (Some(settings), true);
                     }
                 }
-                Record::End if is_found => return self.finish(bucket),
-                Record::End => return Err(io::Error::other("the archive has no bucket of that name")),
+                Record::End { .. } if is_found => return self.finish(bucket),
+                Record::End { .. } => return Err(io::Error::other("the archive has no bucket of that name")),
             }
         }
     }

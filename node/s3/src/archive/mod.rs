@@ -2,11 +2,13 @@
 
 mod export;
 mod import;
+pub(crate) mod missing;
 
 use std::{collections::BTreeMap, io};
 
 use serde::{Deserialize, Serialize};
 
+use self::missing::Missing;
 pub use self::{export::Export, import::import};
 use crate::{
     Error,
@@ -16,6 +18,9 @@ use crate::{
 
 /// For a bucket whose index has that format. Others are written as 1, which older nodes import.
 const FORMAT: u32 = 2;
+/// A JSON entry of a bucket's archive.
+const RECORD_BYTES_MAX: u64 = 1 << 20;
+const END: &str = "_end.json";
 
 /// The JSON entries of an archive.
 #[derive(Serialize, Deserialize)]
@@ -25,7 +30,11 @@ enum Record {
     Bucket(Settings),
     /// Followed by its content, unless it is a delete marker.
     Version(Version),
-    End,
+    /// Versions that do not know the field ignore it.
+    End {
+        #[serde(default, skip_serializing_if = "Missing::is_empty")]
+        missing: Missing,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

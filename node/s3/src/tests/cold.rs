@@ -123,6 +123,22 @@ async fn cold_data_takes_half_the_room_and_survives_any_two_holders() {
 }
 
 #[tokio::test]
+async fn an_export_skips_lost_shards_but_not_unreachable_ones() {
+    let (world, dir) = World::coded(Duration::MAX / 2).await;
+    world.client(0).put("new", data(0, 100)).await.unwrap();
+    let holders = FIRST_HOLDER..FIRST_HOLDER + 3;
+    lock(&world.0).down = holders.clone().collect();
+    assert!(world.try_export().await.unwrap_err().to_string().contains("Too few shards"));
+
+    lock(&world.0).down.clear();
+    for shard in holders.flat_map(|holder| files(dir.path(), holder)) {
+        fs::write(&shard, vec![0; fs::read(&shard).unwrap().len()]).unwrap();
+    }
+    let missing = super::archive::missing(&world.export().await).await.unwrap();
+    assert!(missing.starts_with(&format!("{OBJECTS} objects ")) && !missing.contains("new"), "{missing}");
+}
+
+#[tokio::test]
 async fn chunks_that_two_leaders_have_sealed_end_up_in_one_segment() {
     let (world, dir) = World::start().await;
     for number in 0..OBJECTS {

@@ -1,6 +1,9 @@
 //! Reads a coded chunk from any four holders.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bocage_blob::Owner;
 use bocage_task::{blocking, lock};
@@ -39,6 +42,7 @@ impl Replica {
 
         let (mut holders, mut pieces, mut reads) = (holders.into_iter(), BTreeMap::new(), FuturesUnordered::new());
         let mut is_slow = false;
+        let (mut lacking, mut silent) = (BTreeSet::new(), BTreeSet::new());
         while pieces.len() < NEEDED {
             while (std::mem::take(&mut is_slow) || pieces.len() + reads.len() < NEEDED)
                 && let Some((slot, node)) = holders.find(|(slot, _)| !pieces.contains_key(slot))
@@ -48,9 +52,23 @@ impl Replica {
             }
             match timeout(HEDGE, reads.next()).await {
                 Ok(Some((slot, _, Ok(data)))) => _ = pieces.insert(slot, data),
-                Ok(Some((_, node, Err(_)))) if self.suspect(node, piece) => self.check_shards(),
-                Ok(Some(_)) => {}
-                Ok(None) => return Err(error::too_few_shards(pieces.len(), NEEDED)),
+                Ok(Some((slot, node, Err(flaw)))) => {
+                    if flaw == Flaw::Unanswered {
+                        silent.insert(slot);
+                    } else {
+                        lacking.insert(slot);
+                    }
+                    if self.suspect(node, piece) {
+                        self.check_shards();
+                    }
+                }
+                Ok(None) => {
+                    // A slot has two holders while its shards move.
+                    let lost = lacking.difference(&silent).filter(|slot| !pieces.contains_key(slot)).count();
+                    let shortage =
+                        if lost + NEEDED > segment.shards.len() { error::lost_shards } else { error::too_few_shards };
+                    return Err(shortage(pieces.len(), NEEDED));
+                }
                 Err(_) => is_slow = true,
             }
         }
