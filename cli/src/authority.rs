@@ -43,13 +43,17 @@ impl Owned {
     /// Claims the app first, unless its claim is current.
     pub(crate) async fn change(&self, action: AuthorityAction) -> Result<Applied, Failure> {
         if self.tenant.delegation.is_none() {
-            self.claim(&self.control.app_status(self.cell).await?).await?;
+            self.renew_claim().await?;
         }
         self.submit(TenantAction::Authority(Box::new(action))).await
     }
 
     pub(crate) async fn submit(&self, action: TenantAction) -> Result<Applied, Failure> {
         self.control.submit(self.cell, &self.tenant.command(Some(self.cell), action)).await
+    }
+
+    pub(crate) async fn renew_claim(&self) -> Result<(), Failure> {
+        self.claim(&self.control.app_status(self.cell).await?).await
     }
 
     async fn claim(&self, status: &AppStatus) -> Result<(), Failure> {

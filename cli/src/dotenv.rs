@@ -74,7 +74,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, Error> {
 }
 
 /// Accepts UTF-8, and the UTF-16 with a byte order mark that Windows PowerShell writes.
-fn decode(bytes: &[u8]) -> Result<String, Error> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, Error> {
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,

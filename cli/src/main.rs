@@ -24,6 +24,8 @@ mod target;
 mod connection;
 mod remote;
 mod logins;
+mod kit;
+mod holdings;
 mod bundle;
 mod vault;
 mod restore;

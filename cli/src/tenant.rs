@@ -17,7 +17,7 @@ use crate::{
     folders,
     logins::Token,
     say::Say,
-    verb::keys::make::Recovery,
+    verb::keys::make::{self, Recovery},
 };
 
 /// The name of a key that is made along the way.
@@ -41,12 +41,15 @@ impl Tenant {
         let path = path(named)?;
         match KeyFile::load(&path, Kind::Tenant) {
             Ok(key) => Ok(Self::of(path, key)),
-            Err(error @ KeyFileError::Missing(_)) => Err(no_key(&error).next("create a key: bocage login")),
+            Err(error @ KeyFileError::Missing(_)) => {
+                Err(no_key(&error)
+                    .next("create a key: bocage login; if you lost yours: bocage keys recover --kit FILE"))
+            }
             Err(error) => Err(no_key(&error)),
         }
     }
 
-    /// The same; where there is none, it is made. `Some`: it was, and its recovery keys are these.
+    /// The same; where there is none, it is made with a recovery kit. `Some`: it was, and its recovery keys are these.
     pub(crate) fn load_or_make(
         named: Option<&PathBuf>,
         name: Option<&str>,
@@ -56,7 +59,7 @@ impl Tenant {
         if path.exists() {
             return Ok((Self::load(Some(&path))?, None));
         }
-        match recovery.checked()?.make(Kind::Tenant, name.unwrap_or(NAME), &path) {
+        match recovery.checked()?.make_tenant(name.unwrap_or(NAME), &path) {
             Ok((key, apart)) => Ok((Self::of(path, key), Some(apart))),
             // Another command made it in the meantime.
             Err(KeyFileError::Exists(_)) => Ok((Self::load(Some(&path))?, None)),
@@ -68,7 +71,11 @@ impl Tenant {
     pub(crate) fn at_first_use(named: Option<&PathBuf>, say: Say) -> Result<Self, Failure> {
         let (tenant, made) = Self::load_or_make(named, None, Recovery::default())?;
         if made.is_some() {
-            say.step(format!("Created your tenant key: {}. Keep it secret and back it up.", tenant.path.display()));
+            say.step(format!(
+                "Created your tenant key: {}. Keep it secret.{}",
+                tenant.path.display(),
+                make::told_of_kit(&tenant)
+            ));
         }
         Ok(tenant)
     }
@@ -80,7 +87,7 @@ impl Tenant {
         Self { delegation: Some(delegation), parts, ..Self::of("$BOCAGE_TOKEN".into(), key) }
     }
 
-    fn of(path: PathBuf, key: KeyFile) -> Self {
+    pub(crate) fn of(path: PathBuf, key: KeyFile) -> Self {
         let genesis = key.genesis().expect("a tenant's key file has a genesis");
         Self { path, key, genesis, delegation: None, parts: Vec::new() }
     }
@@ -134,7 +141,7 @@ impl Tenant {
     }
 }
 
-fn path(named: Option<&PathBuf>) -> Result<PathBuf, Failure> {
+pub(crate) fn path(named: Option<&PathBuf>) -> Result<PathBuf, Failure> {
     named.map_or_else(folders::tenant_key, |path| Ok(path.clone()))
 }
 

@@ -2,6 +2,8 @@
 //!
 //! An operator or tenant is its *genesis*, of which the key is only a part, so the file holds what the genesis needs too, and
 //! how the party came to this key: losing it is losing the party, unless recovery keys were named.
+pub(crate) mod kit;
+
 use std::{
     fs,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown},

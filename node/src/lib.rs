@@ -58,5 +58,6 @@ pub mod internal {
     pub use crate::{
         apps::booking::Booking,
         history::health::room::{Failover, INSTANCE_WAITS},
+        keyfile::kit::{BackupUrl, Kit, KitError},
     };
 }

@@ -12,11 +12,7 @@ use bocage_protocol::{
 use minicbor::{Decode, Encode};
 
 use super::Location;
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    tenant::Tenant,
-};
+use crate::{failure::Failure, invocation::Invocation, kit, tenant::Tenant};
 
 /// Without it, the storage provider could substitute a repository of its own.
 #[derive(Encode, Decode)]
@@ -38,15 +34,21 @@ impl Keys {
         let mut keys = match at.tenant() {
             Ok(tenant) => Self { seeds: tenant.keypairs().map(|it| it.secret()).collect(), tenants: vec![tenant.id()] },
             Err(_) if !recovery.is_empty() => Self::default(),
-            Err(failure) => return Err(failure.next("pass your tenant key with --key, or use --recovery-key")),
+            Err(failure) => {
+                return Err(failure.next(
+                    "pass your tenant key with --key, or your recovery kit or recovery keys with --recovery-key",
+                ));
+            }
         };
         for path in recovery {
-            let file = KeyFile::load_any(path)
-                .map_err(|error| Failure::new(Exit::Unauthorised, "no-key", error.to_string()))?;
-            keys.seeds.push(file.keys.secret());
-            keys.tenants.extend(file.genesis().map(|genesis| genesis.tenant()));
+            keys.add(&kit::keys_in(path)?);
         }
         Ok(keys)
+    }
+
+    pub(crate) fn add(&mut self, files: &[KeyFile]) {
+        self.seeds.extend(files.iter().map(|file| file.keys.secret()));
+        self.tenants.extend(files.iter().filter_map(KeyFile::genesis).map(|genesis| genesis.tenant()));
     }
 
     /// Without retired and recovery keys, if there are any.

@@ -10,15 +10,16 @@ use clap::Args;
 use http::Method;
 use serde_json::json;
 
-use super::keys::make;
+use super::keys::{make, recover};
 use crate::{
     control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    kit,
     logins::{self, INVITE_PREFIX},
     say,
     target::Target,
-    tenant::Tenant,
+    tenant::{self, Tenant},
 };
 
 #[derive(Debug, Args)]
@@ -41,37 +42,44 @@ impl Login {
             return forget(at);
         }
         let invite = self.invite.as_deref().map(parse).transpose()?;
-        let (tenant, made) = Tenant::load_or_make(at.globals.key.as_ref(), self.name.as_deref(), self.recovery)?;
+        let key = tenant::path(at.globals.key.as_ref())?;
+        let recovered = Box::pin(recover::resume(at, &key, invite.as_ref())).await?;
+        let (tenant, made) = Tenant::load_or_make(Some(&key), self.name.as_deref(), self.recovery)?;
         let path = tenant.path.display().to_string();
 
         at.say.step(match &made {
-            Some(apart) if apart.is_empty() => {
-                format!(
-                    "Created your key: {path}. Keep it secret. It cannot be recovered if lost, so back it up: bocage \
-                     keys backup"
-                )
+            Some(apart) => {
+                format!("Created your key: {path}. Keep it secret.{}{}", make::told(apart), make::told_of_kit(&tenant))
             }
-            Some(apart) => format!("Created your key: {path}. Keep it secret.{}", make::told(apart)),
             None if invite.is_some() => format!("Using your key: {path}."),
             None => format!("Logged in as {} (key: {path}).", tenant.key.name),
         });
+        let local_kit = Some(kit::local_path(&key, tenant.id())).filter(|kit| kit.exists());
         let mut said = json!({
             "tenant": tenant.id(), "name": tenant.key.name, "key": path, "made": made.is_some(), "recovery": made,
+            "kit": local_kit,
         });
         if let Some(invite) = invite {
-            let access = redeem(at, &tenant, &invite).await?;
+            let access = match recovered {
+                Some(access) => access,
+                None => redeem(at, &tenant, &invite).await?,
+            };
             said["clauses"] = json!(invite.sponsorship(tenant.id()).map(|it| it.clauses()));
             said["mesh"] = access.mesh.to_string().into();
             said["endpoints"] = access.endpoints.iter().map(|it| format!("https://{}", it.address)).collect();
             let endpoints = say::counted(access.endpoints.len(), "endpoint");
             at.say.step(format!("Commands now go to the mesh of {}, through any of {endpoints}.", access.zone));
+            kit::refresh_after_change(at).await;
+        }
+        if made.is_none() {
+            kit::remind(at);
         }
         at.say.result(&said, |_| format!("{}\n", tenant.id()));
         Ok(ExitCode::SUCCESS)
     }
 }
 
-fn parse(text: &str) -> Result<Access, Failure> {
+pub(super) fn parse(text: &str) -> Result<Access, Failure> {
     from_text(INVITE_PREFIX, text).ok_or_else(|| {
         let next = match text.trim().split('-').nth(1) {
             Some("invite") => "this is an operator's invite: use it with bocage node join",
@@ -83,10 +91,14 @@ fn parse(text: &str) -> Result<Access, Failure> {
     })
 }
 
-async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) -> Result<Access, Failure> {
+/// The mesh's endpoints, unless `--node` names another way into it.
+pub(super) fn target(at: &Invocation, access: &Access) -> Target {
+    at.node.clone().filter(|_| at.globals.node_is_typed).unwrap_or_else(|| Target::mesh(access))
+}
+
+pub(super) async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) -> Result<Access, Failure> {
     let mut all = logins::load()?;
-    let target = at.node.clone().filter(|_| at.globals.node_is_typed).unwrap_or_else(|| Target::mesh(invite));
-    let control = at.control_at(target, Some(tenant.signer()));
+    let control = at.control_at(target(at, invite), Some(tenant.signer()));
     let mut access: Access =
         control::decode(&control.call(Method::POST, "/v1/login", codec::encode(&invite.pass).0).await?)?;
     access.endpoints = logins::merge(access.endpoints, &invite.endpoints);

@@ -56,9 +56,12 @@ pub(crate) mod compile;
 
 use std::process::ExitCode;
 
+use futures::FutureExt as _;
+
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
+    kit,
     tree::{Cli, Verb},
 };
 
@@ -78,66 +81,79 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
             Failure::new(Exit::Usage, "output", "only bill, earnings and settle write CSV").next("use --output json")
         );
     }
-    match cli.verb {
-        Verb::Node(node) => node.run(&at),
-        Verb::Mesh(mesh) => mesh.run(&at),
-        Verb::Sim(sim) => sim.run(&at),
+    let sets_backups = matches!(cli.verb, Verb::Backups(backups::Backups::Set(_)));
+    let reminds = sets_backups || matches!(cli.verb, Verb::Whoami(_) | Verb::Deploy(_) | Verb::Apps(_));
+    let code = dispatch(cli.verb, &at)?;
+    if sets_backups {
+        wait(kit::refresh_after_change(&at).map(Ok))?;
+    }
+    if reminds {
+        kit::remind(&at);
+    }
+    Ok(code)
+}
+
+fn dispatch(verb: Verb, at: &Invocation) -> Result<ExitCode, Failure> {
+    match verb {
+        Verb::Node(node) => node.run(at),
+        Verb::Mesh(mesh) => mesh.run(at),
+        Verb::Sim(sim) => sim.run(at),
         Verb::Completion(completion) => Ok(completion.run()),
         Verb::CompileComponent => Ok(compile::run()),
-        Verb::Whoami(whoami::Whoami {}) => whoami::Whoami::run(&at),
-        Verb::Login(login) => wait(login.run(&at)),
-        Verb::Demo(demo) => wait(demo.run(&at)),
-        Verb::Catalog => Ok(catalog::run(&at)),
-        Verb::Init(init) => init.run(&at),
-        Verb::Deploy(deploy) => wait(deploy.run(&at)),
-        Verb::Plan(plan) => wait(plan.run(&at)),
-        Verb::Open(open) => wait(open.run(&at)),
-        Verb::Apps(apps) => wait(apps.run(&at)),
-        Verb::Status(status) => wait(status.run(&at)),
-        Verb::Events(events) => wait(events.run(&at)),
-        Verb::Evidence(evidence) => wait(evidence.run(&at)),
-        Verb::Logs(logs) => wait(logs.run(&at)),
-        Verb::Metrics(metrics) => wait(metrics.run(&at)),
-        Verb::Dashboard(dashboard) => wait(dashboard.run(&at)),
-        Verb::Exec(exec) => wait(exec.run(&at)),
-        Verb::Proxy(proxy) => wait(proxy.run(&at)),
-        Verb::Volumes(volumes) => wait(volumes.run(&at)),
-        Verb::Bucket(bucket) => wait(bucket.run(&at)),
-        Verb::Runner(runner) => runner.run(&at),
-        Verb::Scale(scale) => wait(scale.run(&at)),
-        Verb::Configure(configure) => wait(configure.run(&at)),
-        Verb::Restart(restart) => wait(restart.run(&at)),
-        Verb::Releases(releases) => wait(releases.run(&at)),
-        Verb::Rollback(rollback) => wait(rollback.run(&at)),
-        Verb::Kv(kv) => wait(kv.run(&at)),
-        Verb::Secrets(secrets) => wait(secrets.run(&at)),
-        Verb::Domains(domains) => wait(domains.run(&at)),
-        Verb::Tokens(tokens) => wait(tokens.run(&at)),
-        Verb::Whois(whois) => wait(whois.run(&at)),
-        Verb::Contract(contract) => wait(contract.run(&at)),
-        Verb::Tenant(tenant) => wait(tenant.run(&at)),
-        Verb::Customers(customers) => wait(customers.run(&at)),
-        Verb::Bill(bill) => wait(bill.run(&at)),
-        Verb::Budget(budget) => wait(budget.run(&at)),
-        Verb::Earnings(earnings) => wait(earnings.run(&at)),
-        Verb::Invoice(invoice) => wait(invoice.run(&at)),
-        Verb::Invoices(invoices) => wait(invoices.run(&at)),
-        Verb::Settle(settle) => wait(settle.run(&at)),
-        Verb::Rm(rm) => wait(rm.run(&at)),
-        Verb::Undelete(undelete) => wait(undelete.run(&at)),
-        Verb::Backups(backups) => wait(Box::pin(backups.run(&at))),
-        Verb::Export(export) => wait(export.run(&at)),
-        Verb::Import(import) => wait(import.run(&at)),
-        Verb::Recover(recover) => wait(recover.run(&at)),
-        Verb::Keys(keys) => wait(keys.run(&at)),
-        Verb::Offer(offer) => wait(offer.run(&at)),
-        Verb::Doctor(doctor) => wait(doctor.run(&at)),
-        Verb::Operator(operator) => wait(operator.run(&at)),
-        Verb::Charter(charter) => wait(charter.run(&at)),
-        Verb::Attestor(attestor) => wait(attestor.run(&at)),
-        Verb::Claims(claims) => wait(claims.run(&at)),
-        Verb::Whatif(whatif) => wait(whatif.run(&at)),
-        Verb::Alias(alias) => wait(alias.run(&at)),
+        Verb::Whoami(whoami::Whoami {}) => whoami::Whoami::run(at),
+        Verb::Login(login) => wait(login.run(at)),
+        Verb::Demo(demo) => wait(demo.run(at)),
+        Verb::Catalog => Ok(catalog::run(at)),
+        Verb::Init(init) => init.run(at),
+        Verb::Deploy(deploy) => wait(deploy.run(at)),
+        Verb::Plan(plan) => wait(plan.run(at)),
+        Verb::Open(open) => wait(open.run(at)),
+        Verb::Apps(apps) => wait(apps.run(at)),
+        Verb::Status(status) => wait(status.run(at)),
+        Verb::Events(events) => wait(events.run(at)),
+        Verb::Evidence(evidence) => wait(evidence.run(at)),
+        Verb::Logs(logs) => wait(logs.run(at)),
+        Verb::Metrics(metrics) => wait(metrics.run(at)),
+        Verb::Dashboard(dashboard) => wait(dashboard.run(at)),
+        Verb::Exec(exec) => wait(exec.run(at)),
+        Verb::Proxy(proxy) => wait(proxy.run(at)),
+        Verb::Volumes(volumes) => wait(volumes.run(at)),
+        Verb::Bucket(bucket) => wait(bucket.run(at)),
+        Verb::Runner(runner) => runner.run(at),
+        Verb::Scale(scale) => wait(scale.run(at)),
+        Verb::Configure(configure) => wait(configure.run(at)),
+        Verb::Restart(restart) => wait(restart.run(at)),
+        Verb::Releases(releases) => wait(releases.run(at)),
+        Verb::Rollback(rollback) => wait(rollback.run(at)),
+        Verb::Kv(kv) => wait(kv.run(at)),
+        Verb::Secrets(secrets) => wait(secrets.run(at)),
+        Verb::Domains(domains) => wait(domains.run(at)),
+        Verb::Tokens(tokens) => wait(tokens.run(at)),
+        Verb::Whois(whois) => wait(whois.run(at)),
+        Verb::Contract(contract) => wait(contract.run(at)),
+        Verb::Tenant(tenant) => wait(tenant.run(at)),
+        Verb::Customers(customers) => wait(customers.run(at)),
+        Verb::Bill(bill) => wait(bill.run(at)),
+        Verb::Budget(budget) => wait(budget.run(at)),
+        Verb::Earnings(earnings) => wait(earnings.run(at)),
+        Verb::Invoice(invoice) => wait(invoice.run(at)),
+        Verb::Invoices(invoices) => wait(invoices.run(at)),
+        Verb::Settle(settle) => wait(settle.run(at)),
+        Verb::Rm(rm) => wait(rm.run(at)),
+        Verb::Undelete(undelete) => wait(undelete.run(at)),
+        Verb::Backups(backups) => wait(Box::pin(backups.run(at))),
+        Verb::Export(export) => wait(export.run(at)),
+        Verb::Import(import) => wait(import.run(at)),
+        Verb::Recover(recover) => wait(recover.run(at)),
+        Verb::Keys(keys) => wait(keys.run(at)),
+        Verb::Offer(offer) => wait(offer.run(at)),
+        Verb::Doctor(doctor) => wait(doctor.run(at)),
+        Verb::Operator(operator) => wait(operator.run(at)),
+        Verb::Charter(charter) => wait(charter.run(at)),
+        Verb::Attestor(attestor) => wait(attestor.run(at)),
+        Verb::Claims(claims) => wait(claims.run(at)),
+        Verb::Whatif(whatif) => wait(whatif.run(at)),
+        Verb::Alias(alias) => wait(alias.run(at)),
     }
 }
 

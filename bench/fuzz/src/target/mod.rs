@@ -16,6 +16,7 @@ mod manifest;
 mod quantity;
 mod sealed;
 mod dotenv;
+mod kit;
 mod ingress;
 mod tape;
 mod claim;
@@ -63,7 +64,7 @@ impl Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 35] = [
+pub const ALL: [Target; 36] = [
     frame::TARGET,
     record::TARGET,
     statement::TARGET,
@@ -79,6 +80,7 @@ pub const ALL: [Target; 35] = [
     quantity::TARGET,
     sealed::TARGET,
     dotenv::TARGET,
+    kit::TARGET,
     ingress::TARGET,
     tape::TARGET,
     control::TARGET,

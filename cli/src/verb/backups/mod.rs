@@ -54,7 +54,7 @@ pub(crate) struct Which {
 #[derive(Debug, Args)]
 #[group(skip)]
 struct Recovery {
-    /// Decrypt with this recovery key or earlier tenant key (repeatable)
+    /// Decrypt with this recovery kit, recovery key or earlier tenant key (repeatable)
     #[arg(long = "recovery-key", value_name = "FILE")]
     files: Vec<PathBuf>,
 }

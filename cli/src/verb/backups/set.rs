@@ -93,10 +93,11 @@ impl Set {
         install(&app, &self.app, access, every).await?;
         let others = match app.tenant.genesis.recovery.len() {
             0 => String::new(),
+            1 => " or recovery key".into(),
             count => format!(" or {} of your {}", app.tenant.genesis.threshold, say::counted(count, "recovery key")),
         };
         at.say.step(say::bold(&format!(
-            "Only your tenant key{others} can decrypt them. Keep a copy away from this machine: bocage keys backup"
+            "Only your tenant key{others} can decrypt them, so keep a recovery kit away from this machine."
         )));
         now::wait(&app, &self.app, (!self.detach).then_some(0)).await
     }

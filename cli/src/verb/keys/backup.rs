@@ -1,10 +1,12 @@
 //! `bocage keys backup`: a key file, sealed with a passphrase in age's format, so that `age -d` opens it too.
+//! A tenant's backup is also a recovery kit.
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
 use age::scrypt::Recipient;
+use bocage_node::keyfile::Kind;
 use clap::Args;
 use serde_json::json;
 
@@ -13,6 +15,8 @@ use crate::{
     failure::{Exit, Failure},
     folders,
     invocation::Invocation,
+    kit::{self, Kit},
+    tenant::Tenant,
 };
 
 /// The base-2 logarithm of scrypt's cost, as in the `age` program. The library would weaken it on a busy machine.
@@ -20,7 +24,9 @@ const WORK_FACTOR: u8 = 18;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  bocage keys backup NODE/keys/operator.key --to /media/usb/operator.key.age")]
+  bocage keys backup NODE/keys/operator.key --to /media/usb/operator.key.age
+
+A backup of a tenant key also has your retired keys, your logins and the URLs of your apps' backups.")]
 pub(crate) struct Backup {
     /// Operator, tenant, node or recovery key file [default: your tenant key]
     file: Option<PathBuf>,
@@ -32,14 +38,19 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    pub(super) fn run(self, at: &Invocation) -> Result<(), Failure> {
+    pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let path = self.file.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
         let to = self.to.unwrap_or_else(|| beside(&path, ".age"));
         // Whatever is wrong with the file is found now and not when it is needed.
         let key = load(&path)?;
-        let bytes = fs::read(&path).map_err(|error| Failure::io(path.display(), &error))?;
+        let mut bytes = fs::read(&path).map_err(|error| Failure::io(path.display(), &error))?;
         let mut recipient = Recipient::new(self.passphrase.new_one()?);
         recipient.set_work_factor(WORK_FACTOR);
+        if let Some(genesis) = key.genesis().filter(|_| key.kind == Kind::Tenant) {
+            let mut kit = Kit::new(genesis.tenant(), vec![key.clone()]);
+            kit::refresh(at, &Tenant::of(path.clone(), key.clone()), &mut kit).await;
+            bytes = kit::append_to_key_file(&bytes, &kit);
+        }
         let sealed = age::encrypt(&recipient, &bytes)
             .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the key: {error}")))?;
         write_new(&to, &sealed)?;

@@ -8,7 +8,11 @@ use bocage_node::{
 use clap::Args;
 
 use super::beside;
-use crate::failure::{Exit, Failure};
+use crate::{
+    failure::{Exit, Failure},
+    kit::{self, Kit},
+    tenant::Tenant,
+};
 
 /// Recovery options for a new key.
 #[derive(Clone, Copy, Debug, Default, Args)]
@@ -34,9 +38,27 @@ impl Recovery {
 
     /// Makes a key and its recovery keys. Where those are.
     pub(crate) fn make(self, kind: Kind, name: &str, path: &Path) -> Result<(KeyFile, Vec<PathBuf>), KeyFileError> {
-        let threshold = self.threshold.unwrap_or(self.recovery / 2 + 1);
-        let (key, apart) = KeyFile::generate_with_recovery(kind, name, wall(), self.recovery as usize, threshold);
+        let (key, apart) = self.generate(kind, name, self.recovery);
         create(&key, &apart, path).map(|paths| (key, paths))
+    }
+
+    /// Also writes the tenant's kit. That holds one recovery key, unless separate ones were asked for.
+    pub(crate) fn make_tenant(self, name: &str, path: &Path) -> Result<(KeyFile, Vec<PathBuf>), KeyFileError> {
+        let (key, mut apart) = self.generate(Kind::Tenant, name, self.recovery.max(1));
+        let mut kit = Kit::new(key.genesis().expect("a tenant's key file has a genesis").tenant(), Vec::new());
+        if self.recovery == 0 {
+            kit.keys.append(&mut apart);
+            kit.keys.push(key.clone());
+        }
+        let kit_path = kit::local_path(path, kit.tenant);
+        kit::create(&kit_path, &kit)?;
+        let paths = create(&key, &apart, path).inspect_err(|_| drop(std::fs::remove_file(&kit_path)))?;
+        Ok((key, paths))
+    }
+
+    fn generate(self, kind: Kind, name: &str, count: u32) -> (KeyFile, Vec<KeyFile>) {
+        let threshold = self.threshold.unwrap_or(count / 2 + 1);
+        KeyFile::generate_with_recovery(kind, name, wall(), count as usize, threshold)
     }
 }
 
@@ -57,6 +79,15 @@ fn create(key: &KeyFile, apart: &[KeyFile], path: &Path) -> Result<Vec<PathBuf>,
         }
     }
     written.map(|()| paths)
+}
+
+/// What to do with a new tenant's kit.
+pub(crate) fn told_of_kit(tenant: &Tenant) -> String {
+    let path = kit::local_path(&tenant.path, tenant.id());
+    format!(
+        "\n  Wrote your recovery kit: {}. Move it off this machine: you need it if you lose the key.",
+        path.display()
+    )
 }
 
 /// What to do with recovery keys.

@@ -2,8 +2,10 @@
 pub(crate) mod card;
 pub(crate) mod make;
 mod backup;
+mod handover;
+mod kit;
 mod passphrase;
-mod recover;
+pub(crate) mod recover;
 mod resolve;
 mod restore;
 mod revoke;
@@ -42,13 +44,15 @@ pub(crate) enum Keys {
     Show(show::Show),
     /// Replace an operator or tenant key and invalidate the old one
     Rotate(rotate::Rotate),
-    /// Replace a lost or stolen key using recovery keys
+    /// Replace a lost or stolen key using a recovery kit or recovery keys
     Recover(recover::Recover),
     /// Revoke a node's certificates, removing it from the mesh
     Revoke(revoke::Revoke),
     /// Mark a node's equivocation as resolved, so that it can receive voters and leases again
     Resolve(resolve::Resolve),
-    /// Write a passphrase-encrypted backup of a key
+    /// Add your logins, backup URLs and present key to your recovery kit
+    Kit(kit::Kit),
+    /// Write a passphrase-encrypted backup of a key, which for a tenant is also a recovery kit
     Backup(backup::Backup),
     /// Restore a key from a backup
     Restore(restore::Restore),
@@ -58,11 +62,12 @@ impl Keys {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         match self {
             Self::Show(show) => show.run(at),
-            Self::Rotate(rotate) => rotate.run(at).await,
+            Self::Rotate(rotate) => Box::pin(rotate.run(at)).await,
             Self::Recover(recover) => recover.run(at).await,
             Self::Revoke(revoke) => revoke.run(at).await,
             Self::Resolve(resolve) => resolve.run(at).await,
-            Self::Backup(backup) => backup.run(at),
+            Self::Kit(kit) => kit.run(at).await,
+            Self::Backup(backup) => backup.run(at).await,
             Self::Restore(restore) => restore.run(at),
         }
     }
@@ -70,7 +75,15 @@ impl Keys {
 
 /// A key file, or what is wrong with it.
 fn load(path: &Path) -> Result<KeyFile, Failure> {
-    KeyFile::load_any(path).map_err(|error| no_key(&error))
+    KeyFile::load_any(path).map_err(|error| match crate::kit::read_if_kit(path) {
+        Ok(Some(_)) => not_a_key_file(path),
+        _ => no_key(&error),
+    })
+}
+
+fn not_a_key_file(kit: &Path) -> Failure {
+    Failure::new(Exit::Usage, "kit", format!("{} is a recovery kit", kit.display()))
+        .next(format!("to replace a lost key with it: bocage keys recover --kit {}", kit.display()))
 }
 
 fn load_kind(path: &Path, kind: Kind) -> Result<KeyFile, Failure> {

@@ -6,6 +6,7 @@ use std::{
 
 use age::secrecy::SecretString;
 use clap::Args;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     failure::{Exit, Failure},
@@ -16,7 +17,7 @@ use crate::{
 /// Shorter ones are guessed.
 const CHARS_MIN: usize = 10;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Args, Serialize, Deserialize)]
 pub(super) struct From {
     /// Read the passphrase from the first line of this file [default: prompt]
     #[arg(long, value_name = "FILE", env = "BOCAGE_PASSPHRASE_FILE")]
@@ -46,6 +47,11 @@ impl From {
             );
         }
         Ok(phrase.into())
+    }
+
+    /// The same source, from any working directory.
+    pub(super) fn absolute(&self) -> std::io::Result<Self> {
+        Ok(Self { passphrase_file: self.passphrase_file.as_ref().map(std::path::absolute).transpose()? })
     }
 
     /// One that was chosen before.

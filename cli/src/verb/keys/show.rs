@@ -1,5 +1,5 @@
 //! `bocage keys show`: whose key a file holds.
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bocage_node::keyfile::Kind;
 use bocage_protocol::id::AttestorId;
@@ -7,18 +7,30 @@ use clap::Args;
 use serde_json::json;
 
 use super::{card, load};
-use crate::{failure::Failure, folders, invocation::Invocation, say};
+use crate::{
+    failure::Failure,
+    folders,
+    invocation::Invocation,
+    kit::{self, Kit},
+    say,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// Key file [default: your tenant key]
+    /// Key file or recovery kit [default: your tenant key]
     file: Option<PathBuf>,
 }
 
 impl Show {
     pub(super) fn run(self, at: &Invocation) -> Result<(), Failure> {
         let path = self.file.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
-        let key = load(&path)?;
+        let key = match load(&path) {
+            Ok(key) => key,
+            Err(failure) => {
+                show_kit(at, &path, &kit::read_if_kit(&path)?.ok_or(failure)?);
+                return Ok(());
+            }
+        };
         let genesis = key.genesis();
         let party = genesis.as_ref().map(|genesis| genesis.party_id().to_string());
         let node = (key.kind == Kind::Node).then(|| key.keys.node().to_string());
@@ -50,4 +62,20 @@ impl Show {
         });
         Ok(())
     }
+}
+
+fn show_kit(at: &Invocation, path: &Path, kit: &Kit) {
+    let [tenant_keys, recovery_keys] = [Kind::Tenant, Kind::Recovery].map(|kind| kit.keys_of(kind).count());
+    let endpoints = kit::logins_in(kit).into_iter().flat_map(|login| login.access.endpoints);
+    let endpoints: Vec<String> = endpoints.map(|endpoint| format!("https://{}", endpoint.address)).collect();
+    let backups: Vec<&String> = kit.backups.iter().map(|backup| &backup.url).collect();
+    let result = json!({
+        "file": path, "kind": "kit", "party": kit.tenant, "tenant_keys": tenant_keys, "recovery_keys": recovery_keys,
+        "endpoints": endpoints, "backups": backups,
+    });
+    let keys = [say::counted(tenant_keys, "tenant key"), say::counted(recovery_keys, "recovery key")];
+    let mut rows = vec![("kind", "kit".to_owned()), ("id", kit.tenant.to_string()), ("holds", keys.join(", "))];
+    rows.extend(endpoints.iter().map(|endpoint| ("endpoint", endpoint.clone())));
+    rows.extend(kit.backups.iter().map(|backup| ("backups", format!("{} of {}", backup.url, backup.app))));
+    at.say.result(&result, |_| say::fields(&rows));
 }

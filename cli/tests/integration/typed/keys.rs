@@ -1,6 +1,8 @@
 //! The tenant's key: made once, private, loaded ever after.
 use std::os::unix::fs::PermissionsExt as _;
 
+use serde_json::json;
+
 use crate::common::Person;
 
 #[test]
@@ -56,6 +58,36 @@ fn a_backup_opens_with_its_passphrase_only_and_brings_the_same_key_back() {
     let who = person.asks(&["whoami", "--key", "back.key"]);
     assert_eq!(who["tenant"], made["tenant"]);
     assert_eq!(std::fs::metadata(person.path("back.key")).unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[test]
+fn a_new_tenant_gets_a_kit_and_is_reminded_until_it_is_moved() {
+    let person = Person::new();
+    let made = person.asks(&["login"]);
+    let kit = made["kit"].as_str().unwrap();
+    assert_eq!(std::fs::metadata(kit).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(made["recovery"], json!([]), "--recovery is 0 by default");
+    let shown = person.asks(&["keys", "show", kit]);
+    assert_eq!((&shown["party"], &shown["recovery_keys"]), (&made["tenant"], &1.into()));
+    assert!(person.types(&["whoami"]).err.contains(kit));
+    std::fs::rename(kit, person.path("moved")).unwrap();
+    assert_eq!(person.types(&["whoami"]).err, "");
+    person.asks(&["keys", "kit", "moved"]);
+    person.types(&["keys", "kit"]).failed(3, &["bocage keys backup"]);
+    person.types(&["keys", "kit", "config/bocage/tenant.key"]).failed(2, &["is a key file"]);
+    person.types(&["keys", "restore", "moved"]).failed(2, &["keys recover --kit moved"]);
+}
+
+#[test]
+fn a_recovery_without_a_mesh_asks_for_an_invite_and_login_creates_no_other_tenant() {
+    let person = Person::new();
+    let made = person.asks(&["login", "--recovery", "2", "--key", "lost.key"]);
+    let recover = ["keys", "recover", "--kit", made["kit"].as_str().unwrap()];
+    person.types(&recover).failed(5, &["holds no keys", "--recovery FILE"]);
+    let keys = ["--recovery", "lost.key.recovery-1", "--recovery", "lost.key.recovery-2"];
+    person.types(&[recover, keys].concat()).failed(2, &["not recovered yet", "--invite INVITE"]);
+    person.types(&["login"]).failed(2, &["waiting for an invite", "tenant.key.recovering"]);
+    assert!(!person.path("config/bocage/tenant.key").exists());
 }
 
 #[test]
