@@ -59,5 +59,6 @@ pub mod internal {
         apps::booking::Booking,
         history::health::room::{Failover, INSTANCE_WAITS},
         keyfile::kit::{BackupUrl, Kit, KitError},
+        sealing::reseal,
     };
 }

@@ -99,6 +99,24 @@ pub fn care(seal_for: &Seal, keys: &Keypair) -> Result<Wrapping, NotForUs> {
     })
 }
 
+/// The same values under a new data key that only `recipient` gets, for a tenant whose key has changed.
+#[doc(hidden)]
+pub fn reseal(secrets: &Secrets, keys: &Keypair, recipient: PublicKey) -> Result<Secrets, NotForUs> {
+    let old_key = data_key(secrets, keys)?;
+    let values = open_with(secrets, &old_key)?;
+    let new_key = SecretKey::generate(&mut OsRng);
+    let public = PublicKey(*new_key.public_key().as_bytes());
+    let copy = Secrets {
+        key_generation: secrets.key_generation,
+        wraps: Vec::new(),
+        own: seal(recipient, &new_key.to_bytes()),
+        values: values.iter().map(|(name, value)| (name.clone(), seal(public, value))).collect(),
+    };
+    let Some(custody) = secrets.custody() else { return Ok(copy) };
+    let pepper = seal(public, &open(&old_key, &custody.pepper)?);
+    Ok(copy.in_custody(&Custody { tenant: recipient, pepper, ..custody }))
+}
+
 /// The values, for a node that holds a wrap or for the tenant.
 ///
 /// # Errors
@@ -157,6 +175,21 @@ mod tests {
         assert_eq!(open_all(&secrets, &tenant).unwrap(), values);
         assert_eq!(open_all(&secrets, &holder).unwrap(), values);
         assert_eq!(open_all(&secrets, &other), Err(NotForUs));
+    }
+
+    #[test]
+    fn a_resealed_copy_opens_only_for_its_recipient_and_reveals_no_stored_data_key() {
+        let [lost, holder, new] = [1, 2, 3].map(|byte| Keypair::from_secret(&[byte; 32]));
+        let values = vec![("TOKEN".to_owned(), b"s3cret".to_vec())];
+        let current = seal_all(4, &lost, &[(holder.node(), sealing_public(&holder))], &values);
+        let without_custody = Secrets { wraps: current.wraps[..1].to_vec(), ..current.clone() };
+        for stored in [current, without_custody] {
+            let copy = reseal(&stored, &holder, sealing_public(&new)).unwrap();
+            assert_eq!((open_all(&copy, &new).unwrap(), copy.key_generation), (values.clone(), 4));
+            assert_eq!([&lost, &holder].map(|keys| open_all(&copy, keys)), [Err(NotForUs), Err(NotForUs)]);
+            assert_eq!(open_all(&Secrets { own: copy.own, ..stored.clone() }, &new), Err(NotForUs));
+            assert_eq!(reseal(&stored, &new, sealing_public(&new)), Err(NotForUs));
+        }
     }
 
     #[test]

@@ -69,7 +69,8 @@ impl Source {
         at_ms: Option<u64>,
     ) -> Result<Self, Failure> {
         let node = holder(control, cell, at_ms).await?;
-        let capture = control::decode(&state_at(control, &node).await?)?;
+        let mut capture: Capture = control::decode(&state_at(control, &node).await?)?;
+        capture.secrets = crate::verb::secrets::for_present_key(control, tenant, cell, capture.secrets).await;
         let authority = Owned { tenant: tenant.clone(), control: control.clone(), cell }.authority().await;
         let authority = authority.inspect_err(|it| say::warning(format!("cannot read its domains: {}", it.what)));
         Ok(Self {

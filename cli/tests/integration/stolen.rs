@@ -155,6 +155,7 @@ fn a_tenant_whose_key_was_taken_takes_it_back_with_his_recovery_keys() {
     person.asks(&["login", "--recovery", "2"]);
     let demo = Demo::of(person, "hedge", &[]);
     let (person, key) = (&demo.person, "config/bocage/tenant.key");
+    person.sh("echo s3cret | bocage secrets set guestbook TOKEN");
     fs::rename(person.path(key), person.path("taken.key")).expect("login has put it there");
     let thief = || person.types(&["kv", "set", "guestbook", "whose", "thief", "--key", "taken.key"]);
     assert_eq!(thief().code, 0);
@@ -165,4 +166,5 @@ fn a_tenant_whose_key_was_taken_takes_it_back_with_his_recovery_keys() {
     until("the thief is refused", || thief().code == 5);
     until("the app's cell knows the new key", || person.types(&["kv", "set", "guestbook", "whose", "mine"]).code == 0);
     assert_eq!(person.types(&["kv", "get", "guestbook", "whose"]).out.trim_end(), "mine");
+    assert_eq!(person.sh("bocage secrets get guestbook TOKEN"), "s3cret\n", "without the key that set it");
 }

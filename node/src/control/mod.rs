@@ -16,6 +16,7 @@ mod evidence;
 pub mod export;
 pub mod backups;
 mod parts;
+mod reseal;
 mod billing;
 mod contracts;
 mod buckets;

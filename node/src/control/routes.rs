@@ -128,6 +128,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::traffic::Api::openapi(),
         super::backups::Api::openapi(),
         super::parts::Api::openapi(),
+        super::reseal::Api::openapi(),
         bocage_customers::api::Api::openapi(),
     ]
     .into_iter()
@@ -163,6 +164,7 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .merge(volumes::routes())
         .merge(super::traffic::routes())
         .merge(super::parts::routes())
+        .merge(super::reseal::routes())
         .merge(super::bucket_snapshots::member_routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
 }

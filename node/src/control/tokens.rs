@@ -141,6 +141,7 @@ mod tests {
             ("GET", "/stores/logs/value?key=k", "o"),
             ("GET", "/nodes/n/volumes/export?volume=v", "o"),
             ("POST", "/nodes/n/volumes/purge", ""),
+            ("POST", "/nodes/n/secrets/reseal", ""),
             ("PUT", "/backups", ""),
             ("GET", "x/logs", ""),
         ] {

@@ -194,7 +194,7 @@ impl From<&str> for Failed {
 }
 
 pub(crate) fn open_secrets(start: &Start, keys: &Keypair) -> Result<Vec<(String, Vec<u8>)>, Failed> {
-    let advice = "if this persists, set all of them again, starting with bocage secrets set --anew";
+    let advice = "if this persists, encrypt them again with bocage restart APP";
     sealing::open_all(&start.secrets, keys)
         .map_err(|_| Failed::host(format!("cannot decrypt the app's secrets: {advice}")))
 }

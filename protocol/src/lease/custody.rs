@@ -130,7 +130,7 @@ impl Leases {
         let seconds = KEY_WAIT.as_secs();
         let why = format!(
             "this node did not receive the data key for the app's secrets within {seconds} s: if no other node can \
-             start the app, set all secrets again, starting with bocage secrets set --anew"
+             start the app, encrypt them again with bocage restart APP"
         );
         self.fail(now, instance, why);
     }

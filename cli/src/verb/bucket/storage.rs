@@ -137,7 +137,7 @@ impl Storage<'_> {
     }
 
     pub(super) async fn keys(&self) -> Result<Keyring, Failure> {
-        self.decrypt(&secrets::set::before(&secrets::set::sealed(self.account.control, self.cell).await?)?)
+        self.decrypt(&secrets::fetch(self.account.control, self.account.tenant, self.cell).await?)
     }
 
     fn decrypt(&self, sealed: &bocage_protocol::cell::Secrets) -> Result<Keyring, Failure> {

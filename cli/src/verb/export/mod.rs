@@ -14,6 +14,7 @@ use std::{
 use bocage_node::control::{export::Captured, recover::Survey};
 use bocage_protocol::{
     cell::{Capture, Workload},
+    codec,
     id::{CellId, ContentHash},
 };
 use clap::Args;
@@ -121,6 +122,11 @@ async fn write(
             Err(failure) if failure.code == "too-old" => {}
             Err(failure) => return Err(failure),
         }
+    }
+    let secrets = super::secrets::for_present_key(control, tenant, cell, capture.secrets.clone()).await;
+    if secrets != capture.secrets {
+        capture.secrets = secrets;
+        state = codec::encode(&capture).to_vec();
     }
     let (component, attachments) = match capture.release.workload {
         Workload::Component { hash, .. } => (Some((hash, coming.component(control, cell, hash).await?)), Vec::new()),

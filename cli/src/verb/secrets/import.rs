@@ -25,27 +25,39 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
   bocage secrets import shop .env
   bocage secrets import shop < .env
 
-Secrets that the file does not name are kept. If any line is invalid, nothing is imported.")]
+Without --anew, secrets that the file does not name are kept. If any line is invalid, nothing is imported.")]
 pub(crate) struct Import {
     /// App name
     app: String,
     /// File of NAME=value lines, or - for stdin
     #[arg(default_value = "-")]
     file: PathBuf,
+    /// Delete the secrets that the file does not name, even if they can no longer be decrypted
+    #[arg(long)]
+    anew: bool,
 }
 
 impl Import {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let imported = self.read()?;
         let owned = group::secrets::holder(at, &self.app).await?;
+        let mut dropped = Vec::new();
         let Updated { applied, holders, .. } = group::secrets::change(&owned, |before| {
-            let mut values = super::decrypt(&owned.tenant, &self.app, before)?;
+            let mut values = if self.anew {
+                dropped = super::discard(&owned.tenant, &self.app, before)?;
+                dropped.retain(|name| !imported.contains_key(name));
+                super::Values::new()
+            } else {
+                super::decrypt(&owned.tenant, &self.app, before)?
+            };
             values.extend(imported.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes())));
             Ok(values)
         })
         .await?;
         let (secrets, nodes) = (say::counted(imported.len(), "secret"), say::counted(holders, "node"));
-        at.say.done(&applied, format!("Imported {secrets}, encrypted for {nodes}."));
+        let deleted =
+            if dropped.is_empty() { String::new() } else { format!(" Deleted secrets: {}.", dropped.join(", ")) };
+        at.say.done(&applied, format!("Imported {secrets}, encrypted for {nodes}.{deleted}"));
         Ok(())
     }
 

@@ -5,11 +5,13 @@ mod import;
 mod unset;
 mod list;
 mod get;
+mod reseal;
 
 use std::collections::BTreeMap;
 
 use bocage_node::{
     control::api::{Applied, Sealed},
+    hosting::buckets::keys::SECRET as BUCKET_KEYS,
     sealing,
 };
 use bocage_protocol::{
@@ -19,6 +21,7 @@ use bocage_protocol::{
 };
 use clap::Subcommand;
 
+pub(crate) use self::reseal::for_present_key;
 use crate::{
     control::Control,
     failure::{Exit, Failure},
@@ -80,7 +83,8 @@ pub(crate) async fn update(
     let mut tries = TRIES_MAX;
     loop {
         let sealed = set::sealed(control, cell).await?;
-        let values: Vec<_> = change(&set::before(&sealed)?)?.into_iter().collect();
+        let before = for_present_key(control, tenant, cell, set::before(&sealed)?).await;
+        let values: Vec<_> = change(&before)?.into_iter().collect();
         tries -= 1;
         match set::seal(control, tenant, cell, &sealed, &values, intent.clone()).await {
             Err(failure) if failure.exit == Exit::Conflict && tries > 0 => {}
@@ -109,8 +113,35 @@ pub(super) fn decrypt(tenant: &Tenant, app: &str, secrets: &Encrypted) -> Result
     let opened = tenant.keypairs().map(|keys| sealing::open_all(secrets, &keys)).reduce(Result::or);
     opened.expect("a tenant has a key").map(Values::from_iter).map_err(|error| {
         Failure::new(Exit::Unauthorised, "sealed", format!("cannot decrypt the existing secrets of {app}: {error}"))
-            .next(format!("discard them and set each one again, starting with: bocage secrets set {app} NAME --anew"))
+            .next(advice(app, secrets))
     })
+}
+
+/// A bucket's secrets are its access keys, which nobody can set again.
+fn advice(app: &str, secrets: &Encrypted) -> String {
+    let retry = format!(
+        "try again when one of its nodes is reachable and upgraded (bocage status {app}), or put your earlier key \
+         beside the present one as KEY_FILE.retired-0"
+    );
+    if holds_bucket_keys(secrets) {
+        return retry;
+    }
+    format!("{retry}. If you know all the values, replace them: bocage secrets import {app} FILE --anew")
+}
+
+fn holds_bucket_keys(secrets: &Encrypted) -> bool {
+    secrets.values.iter().any(|(name, _)| name == BUCKET_KEYS)
+}
+
+/// The names that `--anew` deletes, which are never a bucket's usable access keys.
+fn discard(tenant: &Tenant, app: &str, secrets: &Encrypted) -> Result<Vec<String>, Failure> {
+    if holds_bucket_keys(secrets) && decrypt(tenant, app, secrets).is_ok() {
+        let what = format!("--anew would erase the access keys of the bucket {app}; nothing was changed");
+        return Err(Failure::new(Exit::Conflict, "conflict", what).next(format!(
+            "to encrypt them again for its nodes: bocage restart {app}; to revoke one: bocage bucket keys revoke ID"
+        )));
+    }
+    Ok(secrets.values.iter().map(|(name, _)| name.clone()).collect())
 }
 
 /// Sets the package's secrets, unless they already have these values.
@@ -145,7 +176,7 @@ pub(super) async fn stage(
         return Ok(None);
     }
     let sealed = set::sealed(control, cell).await?;
-    let current = decrypt(tenant, app, &set::before(&sealed)?)?;
+    let current = decrypt(tenant, app, &for_present_key(control, tenant, cell, set::before(&sealed)?).await)?;
     let values = new.secrets_over(current.clone());
     // During a rollout, equal values could be reverted before the release arrives.
     if is_settled && values == current {
@@ -170,5 +201,32 @@ pub(crate) async fn stage_values(
 }
 
 pub(crate) async fn current(control: &Control, tenant: &Tenant, cell: CellId, app: &str) -> Result<Values, Failure> {
-    decrypt(tenant, app, &set::before(&set::sealed(control, cell).await?)?)
+    decrypt(tenant, app, &fetch(control, tenant, cell).await?)
+}
+
+pub(crate) async fn fetch(control: &Control, tenant: &Tenant, cell: CellId) -> Result<Encrypted, Failure> {
+    let stored = set::before(&set::sealed(control, cell).await?)?;
+    Ok(for_present_key(control, tenant, cell, stored).await)
+}
+
+#[cfg(test)]
+mod tests {
+    use bocage_node::keyfile::{KeyFile, Kind};
+    use bocage_protocol::time::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn no_advice_and_no_flag_erases_a_buckets_usable_keys() {
+        let [own, other] = ["own", "other"]
+            .map(|name| Tenant::of("/nonexistent/key".into(), KeyFile::generate(Kind::Tenant, name, Timestamp(1))));
+        let sealed = |name: &str| sealing::seal_all(1, &own.key.keys, &[], &[(name.to_owned(), vec![1])]);
+        let (bucket, app) = (sealed(BUCKET_KEYS), sealed("TOKEN"));
+        let advice = |secrets| decrypt(&other, "shop", secrets).unwrap_err().next.unwrap();
+        assert!(!advice(&bucket).contains("--anew"));
+        assert!(advice(&app).contains("secrets import shop FILE --anew"));
+        assert_eq!(discard(&own, "shop", &bucket).unwrap_err().exit, Exit::Conflict);
+        assert_eq!(discard(&own, "shop", &app).unwrap(), ["TOKEN"]);
+        assert_eq!(discard(&other, "shop", &bucket).unwrap(), [BUCKET_KEYS], "keys that nobody can read");
+    }
 }

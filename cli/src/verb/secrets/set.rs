@@ -53,8 +53,8 @@ impl Set {
         let mut dropped = Vec::new();
         let Updated { applied, holders, .. } = group::secrets::change(&owned, |before| {
             let mut values = if self.anew {
-                dropped =
-                    before.values.iter().map(|(name, _)| name.clone()).filter(|name| *name != self.name).collect();
+                dropped = super::discard(&owned.tenant, &self.app, before)?;
+                dropped.retain(|name| *name != self.name);
                 super::Values::new()
             } else {
                 super::decrypt(&owned.tenant, &self.app, before)?
