@@ -32,7 +32,7 @@ impl Keys {
     /// With recovery keys, the tenant's own key may be missing.
     pub(crate) fn load(at: &Invocation, recovery: &[PathBuf]) -> Result<Self, Failure> {
         let mut keys = match at.tenant() {
-            Ok(tenant) => Self { seeds: tenant.keypairs().map(|it| it.secret()).collect(), tenants: vec![tenant.id()] },
+            Ok(tenant) => Self::of(&tenant),
             Err(_) if !recovery.is_empty() => Self::default(),
             Err(failure) => {
                 return Err(failure.next(
@@ -44,6 +44,11 @@ impl Keys {
             keys.add(&kit::keys_in(path)?);
         }
         Ok(keys)
+    }
+
+    /// The tenant's present and retired keys.
+    pub(crate) fn of(tenant: &Tenant) -> Self {
+        Self { seeds: tenant.keypairs().map(|keys| keys.secret()).collect(), tenants: vec![tenant.id()] }
     }
 
     pub(crate) fn add(&mut self, files: &[KeyFile]) {

@@ -2,6 +2,7 @@
 
 mod keys;
 mod point;
+mod rewrap;
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -107,7 +108,10 @@ impl Owned {
         let own = self.tenant.keypairs().find_map(|keys| keys::open_settings(&keys, self.cell, &plan.own));
         control::decode(&own.ok_or_else(|| {
             Failure::new(Exit::Unauthorised, "sealed", format!("the backups of {name} were not set with your key"))
-                .next(format!("name their target instead of the app: {}", say::printable(&plan.target)))
+                .next(format!(
+                    "set the AWS_* variables for {}, and run: bocage keys rewrap --recovery-key KIT_OR_KEY",
+                    say::printable(&plan.target)
+                ))
         })?)
     }
 }

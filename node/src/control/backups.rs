@@ -124,9 +124,21 @@ async fn set_backup_plan(
         }
         plan.set = wall();
     }
-    let (app, plan) = update(&host, &control, known, cell, |_| Ok(plan.clone())).await?;
-    record_incident(&host, &app, Incident::BackupsSet { target: plan.map(|it| it.target) }).await;
+    let rewrapped = |app: &Description| rewrapped(Option::<Plan>::read(app)??, plan.as_ref()?);
+    let (app, _) = update(&host, &control, known, cell, |app| Ok(rewrapped(app).or_else(|| plan.clone()))).await?;
+    if rewrapped(&app).is_none() {
+        record_incident(&host, &app, Incident::BackupsSet { target: plan.map(|it| it.target) }).await;
+    }
     Ok(())
+}
+
+/// If only the tenant's own copy of the settings has changed, the plan keeps its schedule and its chain of changes.
+fn rewrapped(mut old: Plan, new: &Plan) -> Option<Plan> {
+    let for_nodes = |plan: &Plan| (plan.target.clone(), plan.every, plan.keep, plan.access.body.clone());
+    (for_nodes(&old) == for_nodes(new) && old.own != new.own).then(|| {
+        old.own = new.own.clone();
+        old
+    })
 }
 
 #[derive(Deserialize)]
@@ -188,4 +200,27 @@ async fn update<R: Record>(
         }
     }
     Err(no(Code::Conflict, "the app's nodes keep changing this setting: try again"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{collections::BTreeMap, time::Duration};
+
+    use bocage_protocol::app::certificates::SealedKey;
+
+    use super::*;
+
+    #[test]
+    fn a_plan_continues_if_only_the_tenants_copy_of_it_changes() {
+        let plan = |credentials: &str, own: &str, set: u64| {
+            let (day, access) = (Duration::from_hours(24), SealedKey::new(credentials.into(), BTreeMap::new()));
+            let mut plan = Plan::new("s3://vault/shop".into(), day, day, access, own.into());
+            plan.set = Timestamp(set);
+            plan
+        };
+        let old = plan("first", "for the old key", 1);
+        let continued = rewrapped(old.clone(), &plan("first", "for the new key", 2));
+        assert_eq!(continued, Some(plan("first", "for the new key", 1)));
+        assert_eq!(rewrapped(old, &plan("second", "for the new key", 2)), None);
+    }
 }

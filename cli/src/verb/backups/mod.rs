@@ -15,6 +15,7 @@ use bocage_node::control::backups::BackupStatus;
 use clap::{Args, Subcommand};
 
 pub(super) use self::set::resume;
+pub(crate) use self::set::{ROOTS_BYTES_MAX, limited_target};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -134,7 +135,7 @@ pub(super) fn describe(status: &BackupStatus) -> String {
     say::printable(&text)
 }
 
-fn period(time: Duration) -> String {
+pub(crate) fn period(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 172_800.. if seconds.is_multiple_of(86_400) => format!("{} days", seconds / 86_400),
         _ => say::duration(time),

@@ -27,7 +27,7 @@ use crate::{
 
 const DAY: Duration = Duration::from_hours(24);
 /// An `AWS_CA_BUNDLE` that is passed on to an app's nodes. A larger one is taken for the system's own.
-const ROOTS_BYTES_MAX: usize = 16 << 10;
+pub(crate) const ROOTS_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -154,7 +154,7 @@ async fn put(app: &Owned, plan: Option<Plan>) -> Result<(), Failure> {
 }
 
 /// The target with the nodes' own key, if one is given.
-fn limited_target(url: &str) -> Result<Option<Target>, Failure> {
+pub(crate) fn limited_target(url: &str) -> Result<Option<Target>, Failure> {
     let var = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let (id, secret) = ("BOCAGE_BACKUP_ACCESS_KEY_ID", "BOCAGE_BACKUP_SECRET_ACCESS_KEY");
     if var(id).is_some() != var(secret).is_some() {

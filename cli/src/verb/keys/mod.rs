@@ -9,6 +9,7 @@ pub(crate) mod recover;
 mod resolve;
 mod restore;
 mod revoke;
+mod rewrap;
 mod rotate;
 mod show;
 mod subject;
@@ -46,6 +47,8 @@ pub(crate) enum Keys {
     Rotate(rotate::Rotate),
     /// Replace a lost or stolen key using a recovery kit or recovery keys
     Recover(recover::Recover),
+    /// Let your present tenant key open the backups that were set with an earlier one
+    Rewrap(rewrap::Rewrap),
     /// Revoke a node's certificates, removing it from the mesh
     Revoke(revoke::Revoke),
     /// Mark a node's equivocation as resolved, so that it can receive voters and leases again
@@ -64,6 +67,7 @@ impl Keys {
             Self::Show(show) => show.run(at),
             Self::Rotate(rotate) => Box::pin(rotate.run(at)).await,
             Self::Recover(recover) => recover.run(at).await,
+            Self::Rewrap(rewrap) => rewrap.run(at).await,
             Self::Revoke(revoke) => revoke.run(at).await,
             Self::Resolve(resolve) => resolve.run(at).await,
             Self::Kit(kit) => kit.run(at).await,

@@ -74,7 +74,7 @@ impl Rotate {
             lines.push(format!("The old key is retired, and kept as {} to decrypt older exports.", retired.display()));
             let tenant = Tenant::of(path, next);
             let control = at.control_at(control.target, Some(tenant.signer()));
-            lines.push(Box::pin(handover::after_change(at, control, &tenant)).await);
+            lines.extend(Box::pin(handover::after_change(at, control, &tenant, &[])).await);
         } else {
             warn_an_elector(at, &next);
             lines.push(format!("The old key is retired, and kept as {}.", retired.display()));

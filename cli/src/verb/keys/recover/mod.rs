@@ -124,7 +124,7 @@ impl Recovery<'_> {
             }
             let tenant = Tenant::of(path.to_owned(), next);
             let control = at.control_at(contact.control.target, Some(tenant.signer()));
-            lines.push(Box::pin(handover::after_change(at, control, &tenant)).await);
+            lines.extend(Box::pin(handover::after_change(at, control, &tenant, &recovery)).await);
         } else {
             warn_an_elector(at, &next);
             lines.push(format!("Back up the new key: bocage keys backup {}", path.display()));

@@ -59,7 +59,7 @@ fn enough_recovery_keys_decrypt_without_the_tenants_key_or_a_mesh() {
     mesh.vault(
         "bocage login; export BOCAGE_KEY=own.key; bocage login --recovery 3 --threshold 2
         mkdir pages; echo first >pages/index.html; bocage deploy pages; bocage backups set pages s3://vault/pages
-        bocage keys rotate; bocage backups verify pages 2>warning; grep 'your present key does not open' warning
+        bocage keys rotate; rm own.key.retired-0; bocage backups now pages; bocage backups verify pages
         bocage demo stop --dir demo; rm own.key",
     );
     let restore = "bocage backups restore s3://vault/pages --to out";
