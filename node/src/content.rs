@@ -188,7 +188,8 @@ pub(crate) async fn sweep_hourly(contents: Arc<Contents>, node: NodeHandle) {
     let round = || async {
         let Ok(Reply::Needed(needed)) = node.ask(Ask::within(ASK_MAX), Command::Needed).await else { return };
         let contents = Arc::clone(&contents);
-        match tokio::task::spawn_blocking(move || contents.sweep(&needed, SystemTime::now())).await {
+        let passed = SystemTime::UNIX_EPOCH + Duration::from_millis(bocage_task::internal::agreed::passed_ms());
+        match tokio::task::spawn_blocking(move || contents.sweep(&needed, passed)).await {
             Ok(Ok(0)) => {}
             Ok(Ok(deleted)) => tracing::info!(deleted, "deleted unused content"),
             Ok(Err(error)) => tracing::warn!(%error, "cannot delete unused content"),

@@ -21,7 +21,7 @@ use bocage_protocol::{
     refusal::{Code, Refusal},
     store::{self, Store, StoreConfig},
 };
-use bocage_task::internal::Tasks;
+use bocage_task::internal::{Tasks, agreed};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
@@ -176,6 +176,8 @@ impl Daemon {
 
     async fn wire(path: &Path, compiler: Compiler, tape: Option<&TapeSettings>) -> Result<Self, StartError> {
         clock::fault::begin(path).map_err(|source| StartError::Io { what: "the clock fault file", source })?;
+        agreed::use_clock(clock::wall);
+        agreed::await_peers();
         // A node that was off for long may hold the key that makes it a member again.
         Folder::renew(path, wall())?;
         let folder = Folder::open(path, wall())?;
@@ -363,6 +365,9 @@ impl Daemon {
         tasks.spawn("node certificate", (node.clone(), path.to_owned()), |(node, path)| renew_certificate(node, path));
         tasks
             .spawn("content sweep", (contents, node.clone()), |(contents, node)| content::sweep_hourly(contents, node));
+        tasks.spawn("clock", host.apps.clone(), |apps| {
+            crate::time::follow_peers(apps.node.clone(), move || apps.changed(None))
+        });
         tasks.spawn("content ownership", host, Host::collect_proofs);
         tasks.spawn("erasure", Arc::new(eraser), Eraser::run);
         tasks.spawn("TCP from peers", workloads.connections.clone(), Connections::run);

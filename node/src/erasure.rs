@@ -22,7 +22,7 @@ use crate::{
     driver::scrub,
     history::logs,
     runtime::{BoxError, WasmRuntime},
-    settings::wall,
+    time,
     transfer::ContentStore as _,
     workloads::Workloads,
 };
@@ -50,10 +50,11 @@ impl Eraser {
             })
         });
         let sweep = Interval::every(CLOCK_CHECK).run(|| async {
-            for cell in host.tombstones.cells(|it| it.erased.is_none() && it.due <= wall()) {
+            for cell in host.tombstones.cells(|it| it.erased.is_none() && it.due <= time::passed()) {
                 host.apps.changed(Some(cell));
             }
-            for cell in host.tombstones.cells(|it| it.erased.is_some_and(|at| at + TOMBSTONE_AGE_MAX < wall())) {
+            for cell in host.tombstones.cells(|it| it.erased.is_some_and(|at| at + TOMBSTONE_AGE_MAX < time::passed()))
+            {
                 let _ = host.tombstones.set(cell, None).await;
             }
         });
@@ -69,8 +70,9 @@ impl Eraser {
             host.tombstones.set(cell, Tombstone::of(app).map(|it| Tombstone { erased, ..it })).await?;
         }
         let Some(mut tombstone) = host.tombstones.get(cell) else { return Ok(None) };
-        if wall() < tombstone.due {
-            return Ok(Some(tombstone.due.since(wall())));
+        let passed = time::passed();
+        if passed < tombstone.due {
+            return Ok(Some(tombstone.due.since(passed)));
         }
         if let Some(app) = app.as_ref().filter(|app| !app.is_erased()) {
             // Under older rules, or without a quorum, the state machine drops the replica instead.
@@ -81,7 +83,7 @@ impl Eraser {
         }
         if tombstone.erased.is_none() {
             self.erase(cell, &tombstone).await?;
-            tombstone.erased = Some(wall());
+            tombstone.erased = Some(time::now());
             host.tombstones.set(cell, Some(tombstone.clone())).await?;
         }
         if let Some((app, at)) = app.zip(tombstone.erased)

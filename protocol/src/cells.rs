@@ -209,6 +209,8 @@ pub struct Cells {
     marks: Marks,
     /// Apps that their tenants ended, and when what is left of them is forgotten.
     ended: Agenda<CellId>,
+    /// Nothing in `ended` is dropped before, because its deadline may come from a wrong clock.
+    ended_doubted_until: Instant,
     agenda: Agenda<CellId>,
     outbox: Outbox<Output>,
 }
@@ -245,6 +247,7 @@ impl Cells {
             former: Former::open(keyed),
             marks: Marks::new(me),
             ended: Agenda::default(),
+            ended_doubted_until: now.instant + ended::CLOCK_JUDGED_WITHIN,
             agenda: Agenda::default(),
             outbox: Outbox::default(),
         };
@@ -726,6 +729,7 @@ impl Machine for Cells {
             }
             Input::ClockOff(off) => {
                 self.said.clock_off = off;
+                self.doubt_expiries(now);
                 self.hand_to_all(now, &CellInput::ClockOff(off));
             }
             Input::Keys(keyring) => {

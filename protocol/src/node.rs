@@ -739,6 +739,10 @@ impl Machine for Node {
 
     fn handle_input(&mut self, now: Now, input: Input) {
         self.outbox.begin_step();
+        if self.reach.has_missed_clock_step(now) {
+            self.hand(HandOver::Timeout(Part::Reach));
+            self.settle(now);
+        }
         self.on_input(input);
         self.settle(now);
     }

@@ -15,6 +15,8 @@ use crate::{
 
 /// If the repository changes during each attempt to find unused packs, they are left to the next prune.
 const ATTEMPTS: usize = 3;
+/// A service's `Date` is rounded down to the second, and is late by the time that the response took.
+const SERVICE_SKEW_MS: u64 = 60_000;
 
 /// What a prune deleted, or what a dry run would delete.
 #[derive(Debug, Clone, Default)]
@@ -39,7 +41,6 @@ impl Pruned {
 type Packs = BTreeMap<PackName, u64>;
 
 pub(crate) async fn prune(archive: &Archive, retention: &Retention, now_ms: u64, dry_run: bool) -> Result<Pruned> {
-    let run = Prune { archive, now_ms, dry_run };
     let mut pruned = Pruned::default();
     let mut entries = archive.store.entries(Kind::Backup, ..).await?;
     let backups = entries.clone();
@@ -47,7 +48,11 @@ pub(crate) async fn prune(archive: &Archive, retention: &Retention, now_ms: u64,
     // Only these may be deleted, so a pack that is written later is safe.
     let packs: Packs = archive.store.list("packs").await?;
 
-    let mut plan = retention.plan(now_ms, entries.keys());
+    // Nothing expires by the caller's clock alone. The listings have just shown the service's.
+    let service_ms = archive.store.service_time_ms().map(|time_ms| time_ms.saturating_add(SERVICE_SKEW_MS));
+    let now_ms = service_ms.map_or(now_ms, |service_ms| service_ms.min(now_ms));
+    let run = Prune { archive, now_ms, dry_run };
+    let mut plan = retention.plan(now_ms, &entries.keys().copied().collect::<Vec<_>>());
     for (&name, &size) in backups.iter().rev() {
         if plan.wants(&name) {
             match run.is_intact(name, size, &packs).await {
@@ -63,7 +68,7 @@ pub(crate) async fn prune(archive: &Archive, retention: &Retention, now_ms: u64,
         if expired.contains_key(&name) {
             match archive.entry(name, size).await {
                 Ok(entry) => pruned.backups.push(entry),
-                Err(Error::Damaged { .. }) => {}
+                Err(Error::Damaged { .. } | Error::Archived { .. }) => {}
                 Err(Error::NewerFormat { .. }) => drop(expired.remove(&name)),
                 Err(error) => return Err(error),
             }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use bocage_blob::{Chunk, Hash, Owner};
+use bocage_task::internal::agreed;
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use minicbor::{Decode, Encode};
 use s3s::{
@@ -498,7 +499,12 @@ fn digest(text: &str, bytes: usize) -> String {
 }
 
 pub(crate) fn now_ms() -> u64 {
-    millis(&SystemTime::now().into())
+    agreed::now_ms()
+}
+
+/// The time by which objects and snapshots expire, and locks end. One wrong clock cannot bring it forward.
+pub(crate) fn passed_ms() -> u64 {
+    agreed::passed_ms()
 }
 
 pub(crate) fn millis(at: &Timestamp) -> u64 {

@@ -10,6 +10,7 @@ use bocage_protocol::{
     app::{Action, Controller, RETRY, View},
     cell::Description,
     id::CellId,
+    time::Now,
 };
 use bocage_task::{
     internal::{attempt, spawn_part},
@@ -18,6 +19,7 @@ use bocage_task::{
 use tokio::time::sleep;
 
 use super::Apps;
+use crate::time;
 
 /// After a panic in one of its tasks, an app's controller waits this long and then starts afresh.
 const RESTART_PAUSE: Duration = Duration::from_secs(30);
@@ -83,11 +85,12 @@ impl Apps {
         loop {
             let action = {
                 let facts = facts(app.clone()).await;
-                lock(controller).step(&View::new(&app, self.me, self.node.clock().now(), is_current), &facts)
+                let now = Now { instant: self.node.clock().instant(), wall: time::now() };
+                lock(controller).step(&View::new(&app, self.me, now, is_current), &facts)
             };
             match action {
                 Action::Idle => return None,
-                Action::Wait(time) => return Some(time),
+                Action::Wait(pause) => return Some(pause),
                 Action::Read => match self.current(cell).await {
                     Some(current) => (app, is_current) = (Arc::new(current), true),
                     None => return Some(RETRY),

@@ -17,7 +17,7 @@ use bocage_protocol::{
 use bocage_task::{blocking, lock};
 
 use super::Host;
-use crate::{durable, settings::wall};
+use crate::{durable, time};
 
 /// The directives that are kept from one node. A further tenant's is rejected.
 const DIRECTIVES_BYTES_MAX: usize = 16 << 20;
@@ -88,7 +88,7 @@ impl Host {
         if hold(app, self.directives.of(app).as_ref()).is_some() {
             return Some("its billing hoster holds it");
         }
-        if unbilled_from(app).is_some_and(|from| from <= wall()) {
+        if unbilled_from(app).is_some_and(|from| from <= time::now()) {
             return Some("its billing terms are not signed: run bocage contract transfer");
         }
         self.denylist.borrow().reason(app.tenant, &app.app).map(|_| "the node's hoster refuses to run it")
@@ -104,7 +104,7 @@ impl Host {
             let app = self.apps.get(cell).await;
             let is_down = app.as_ref().is_some_and(|app| self.takedown(app).is_some());
             self.denylist.send_if_modified(|it| if is_down { it.cells.insert(cell) } else { it.cells.remove(&cell) });
-            unbilled_from(&*app?).filter(|_| !is_down).map(|from| from.since(wall()))
+            unbilled_from(&*app?).filter(|_| !is_down).map(|from| from.since(time::now()))
         };
         self.apps.reconcile(step).await;
     }

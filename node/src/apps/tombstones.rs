@@ -16,7 +16,7 @@ use bocage_protocol::{
 use bocage_task::{blocking, lock};
 use serde::{Deserialize, Serialize};
 
-use crate::{durable, settings::wall};
+use crate::{durable, time};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tombstone {
@@ -66,7 +66,8 @@ impl Tombstones {
 
     /// Whether this node must not keep the app's data. `app` is its replica here, if there is one.
     pub(crate) fn is_due(&self, cell: CellId, app: Option<&Description>) -> bool {
-        app.map_or_else(|| self.get(cell).is_some_and(|it| it.due <= wall()), |app| app.is_due_for_erasure(wall()))
+        let passed = time::passed();
+        app.map_or_else(|| self.get(cell).is_some_and(|it| it.due <= passed), |app| app.is_due_for_erasure(passed))
     }
 
     pub(crate) async fn set(&self, cell: CellId, tombstone: Option<Tombstone>) -> io::Result<()> {

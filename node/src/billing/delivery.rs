@@ -134,7 +134,7 @@ impl Billing {
             let is_old = |path: &Path| {
                 path.metadata()
                     .and_then(|it| it.modified())
-                    .map_or(true, |at| at.elapsed().is_ok_and(|age| age > DELIVERY_MAX))
+                    .map_or(true, |at| bocage_task::internal::agreed::age(at) > DELIVERY_MAX)
             };
             files.retain(|(_, path, is_delivered)| *is_delivered || is_old(path));
             for (_, path, _) in &files {

@@ -7,13 +7,13 @@ use bocage_protocol::refusal::{Code, Refusal};
 use bocage_task::blocking;
 
 use super::{Billing, read_all, refusal, write_json};
-use crate::settings::{Hosting, wall};
+use crate::{settings::Hosting, time};
 
 impl Billing {
     pub(crate) async fn issue(self: Arc<Self>, request: InvoiceRequest) -> Result<Invoice, Refusal> {
         self.with_register(move |this, all| {
             let ledger = this.archive.load_for(Some(this.operator), None, request.tenant()).map_err(refusal)?;
-            let issued = Invoice::issue(&request, this.operator, this.business()?, &ledger, all, wall());
+            let issued = Invoice::issue(&request, this.operator, this.business()?, &ledger, all, time::now());
             this.record(issued.map_err(refusal)?.ok_or_else(|| nothing_left(&request, all))?, request.order.draft)
         })
         .await
@@ -21,7 +21,7 @@ impl Billing {
 
     pub(crate) async fn credit(self: Arc<Self>, number: String, order: CreditOrder) -> Result<Invoice, Refusal> {
         self.with_register(move |this, all| {
-            let note = find_invoice(all, &number)?.credit_note(&order, &this.business()?.seller, all, wall());
+            let note = find_invoice(all, &number)?.credit_note(&order, &this.business()?.seller, all, time::now());
             this.record(note.map_err(refusal)?, order.draft)
         })
         .await
@@ -31,7 +31,7 @@ impl Billing {
         self.with_register(move |this, all| {
             let invoice = find_invoice(all, &number)?;
             let mut balance = this.balance(invoice, all)?;
-            balance.payments.extend(balance.payment(&order, wall()).map_err(refusal)?);
+            balance.payments.extend(balance.payment(&order, time::now()).map_err(refusal)?);
             write_json(this.file("payments", invoice), &balance.payments).map_err(refusal)?;
             this.balance(invoice, all)
         })
@@ -92,7 +92,7 @@ impl Billing {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read.map_err(|error| refusal(Error::Io(path, error)))?,
         };
-        Ok(Balance::new(invoice, all, payments, wall()))
+        Ok(Balance::new(invoice, all, payments, time::now()))
     }
 
     fn file(&self, part: &str, invoice: &Invoice) -> PathBuf {

@@ -12,7 +12,7 @@ use bocage_protocol::{
 };
 
 use super::{Contracts, peers::Call};
-use crate::settings::wall;
+use crate::time;
 
 impl Contracts {
     /// The refusal is never a conflict, which tells a CLI that the app exists already.
@@ -26,7 +26,7 @@ impl Contracts {
         let refuse = |why: String| Err(Refusal::definite(Code::Unauthorised, why));
         let (directive, clauses) = (self.directive(NodeId(invitation.key().0), tenant).await, Clauses::of(invitation));
         let notice = invitation.open().map(|it| it.notice).unwrap_or_default();
-        if let Some((reason, _)) = directive.suspension.filter(|(_, given)| *given + notice <= wall()) {
+        if let Some((reason, _)) = directive.suspension.filter(|(_, given)| *given + notice <= time::now()) {
             return refuse(format!(
                 "you are suspended ({reason:?}), so you cannot add {app}: contact your billing hoster"
             ));

@@ -22,7 +22,8 @@ use utoipa::ToSchema;
 use super::Contracts;
 use crate::{
     billing::{Suspended, SuspensionNotice, on_disk, read_all, write_json},
-    settings::{Hosting, wall},
+    settings::Hosting,
+    time,
 };
 
 pub(super) const DIRECTORY: &str = "billing/suspensions";
@@ -167,7 +168,7 @@ impl Contracts {
         if let Order::Hold { app, .. } = order {
             self.check_hold(tenant, app.as_deref()).await?;
         }
-        self.change(tenant, |orders| orders.after(order.clone(), wall())).await
+        self.change(tenant, |orders| orders.after(order.clone(), time::now())).await
     }
 
     /// Returns the orders before and after it.
@@ -203,7 +204,7 @@ impl Contracts {
             suspension: orders.reason.zip(from).map(|(reason, from)| SuspensionNotice {
                 reason,
                 from_ms: from.0,
-                in_force: from <= wall(),
+                in_force: from <= time::now(),
             }),
             holds: orders.holds.into_iter().map(|(app, (reason, _))| (app, reason)).collect(),
         })

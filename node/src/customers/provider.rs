@@ -21,7 +21,8 @@ use crate::{
     billing::Billing,
     contracts::{Contracts, Order},
     public::invites::to_text,
-    settings::{Hosting, wall},
+    settings::Hosting,
+    time,
 };
 
 pub(super) struct Node {
@@ -34,7 +35,7 @@ pub(super) struct Node {
 #[async_trait::async_trait]
 impl Provider for Node {
     fn now(&self) -> Timestamp {
-        wall()
+        time::now()
     }
 
     async fn config(&self) -> Result<Config, Refusal> {

@@ -1,5 +1,5 @@
-//! Drops the replicas of deleted apps, by this node's own clock. A member that was away all the time is told that it
-//! has left (`former`).
+//! Drops the replicas of deleted apps, by this node's own clock unless its peers contradict that. A member that was
+//! away all the time is told that it has left (`former`).
 use std::time::Duration;
 
 use super::{Cells, Output};
@@ -12,6 +12,8 @@ use crate::{
 
 /// The time for an expired cell to erase its state. Without a quorum it cannot, and each member drops its replica.
 const ERASURE_MAX: Duration = Duration::from_hours(1);
+/// After a start, the time in which peers would have contradicted a wrong clock.
+pub(super) const CLOCK_JUDGED_WITHIN: Duration = Duration::from_mins(1);
 
 /// When the replica is dropped. `None` unless the app is deleted.
 pub(super) fn forgotten(now: Now, description: &Description) -> Option<Deadline> {
@@ -34,9 +36,22 @@ impl Cells {
         }
     }
 
+    /// The clock has become wrong, or right again. Whatever was deleted until now gets its whole grace period.
+    pub(super) fn doubt_expiries(&mut self, now: Now) {
+        self.ended_doubted_until = now.instant + REMOVAL_GRACE;
+    }
+
     /// Forgets what is due. A replica that is on disk only comes back before: it knows whom to tell.
     pub(super) fn forget_ended(&mut self, now: Now) {
         while let Some(cell) = self.ended.pop_due(now) {
+            if self.said.clock_off {
+                self.doubt_expiries(now);
+            }
+            if now.instant < self.ended_doubted_until {
+                let reason = "forget an app that has ended, once the clock is trusted";
+                self.ended.set(cell, Some(Deadline { at: self.ended_doubted_until, reason }));
+                continue;
+            }
             if self.kept.remove(&cell).is_some() {
                 self.outbox.push(Output::Closed(cell));
             }

@@ -25,7 +25,7 @@ const TOLD_AFTER_S: [u64; 6] = [0, 4, 16, 64, 128, 512];
 
 impl Reach {
     /// This node's clock less the median of its peers', in milliseconds. A member goes by members only, for anybody can be many strangers;
-    /// and among three operators or more each has one voice.
+    /// and among three operators or more each has one voice. This node's own clock breaks a tie.
     #[must_use]
     pub fn clock_off_ms(&self) -> i64 {
         let is_member = self.admitted.counts(&self.identity.certificate().operator_id());
@@ -40,8 +40,14 @@ impl Reach {
         if voices.len() < CLOCK_OPERATORS_MIN {
             voices = said.iter().map(|(_, off_ms)| *off_ms).collect();
         }
-        let middle = voices.len() / 2;
-        voices.select_nth_unstable(middle).1.saturating_neg()
+        voices.sort_unstable();
+        let (lower, upper) = (voices[(voices.len() - 1) / 2], voices[voices.len() / 2]);
+        0.clamp(lower, upper).saturating_neg()
+    }
+
+    /// Whether the wall clock was set since this part's last step, so that what it knows of its peers' is outdated.
+    pub(crate) fn has_missed_clock_step(&self, now: Now) -> bool {
+        self.own_clock_ms.is_some_and(|known| known.abs_diff(wall_less_steady_ms(now)) >= millis(CLOCK_SET_MIN))
     }
 
     pub(super) fn judge_clock(&mut self, now: Now) {
@@ -82,8 +88,7 @@ impl Reach {
     /// This machine's clock was set: what was known of its peers' differs by as much. So does what they know of this one, and they are told:
     /// else, where all are set together, each would take its own for wrong as long as its links last.
     pub(super) fn mind_own_clock(&mut self, now: Now) {
-        let in_ms = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
-        let is = in_ms(now.wall.0).saturating_sub(in_ms(millis(now.instant.as_duration())));
+        let is = wall_less_steady_ms(now);
         let set_by = is.saturating_sub(*self.own_clock_ms.get_or_insert(is));
         if set_by.unsigned_abs() >= millis(CLOCK_SET_MIN) {
             self.own_clock_ms = Some(is);
@@ -95,4 +100,9 @@ impl Reach {
         }
         self.tell_clock(now);
     }
+}
+
+fn wall_less_steady_ms(now: Now) -> i64 {
+    let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
+    signed(now.wall.0).saturating_sub(signed(millis(now.instant.as_duration())))
 }

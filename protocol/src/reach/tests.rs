@@ -229,6 +229,17 @@ fn a_node_of_another_mesh_or_with_a_borrowed_certificate_is_turned_away_with_the
 }
 
 #[test]
+fn one_wrong_peer_of_two_does_not_make_this_clock_wrong() {
+    for wrong in [WALL + Duration::from_mins(10), WALL - Duration::from_mins(10)] {
+        let mut reach = reach(&[]);
+        introduce(&mut reach, &identity(2, mesh()), WALL);
+        let outputs = introduce(&mut reach, &identity(3, mesh()), wrong);
+        assert!(!outputs.contains(&Output::ClockOff(true)), "{outputs:?}");
+        assert!(reach.clock_off_ms().abs_diff(0) < 10, "{}", reach.clock_off_ms());
+    }
+}
+
+#[test]
 fn a_clock_that_differs_from_all_others_is_noticed_by_its_own_node() {
     let mut reach = reach(&[]);
     let ahead = WALL + Duration::from_mins(10);

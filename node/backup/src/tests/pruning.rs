@@ -100,3 +100,51 @@ async fn an_upload_may_last_for_days_but_not_stall() {
     assert_eq!(client.reader.verify(&[slow.commit(1, vec![]).await.unwrap()]).await.unwrap(), [[]]);
     assert!(matches!(stalled.commit(1, vec![]).await, Err(Error::Interrupted(_))));
 }
+
+/// Thirty daily backups, each followed by changes. It is then the day after the last.
+async fn month() -> Client {
+    let client = Client::new().await;
+    for day in 0..30 {
+        client.backup(&[day]).await;
+        client.write(Kind::Journal, &[day]).await.unwrap();
+        client.store.wait(DAY);
+    }
+    client
+}
+
+async fn counts(client: &Client) -> [usize; 2] {
+    [client.restorable(Kind::Backup).await.len(), client.restorable(Kind::Journal).await.len()]
+}
+
+#[tokio::test]
+async fn a_clock_that_is_ahead_of_the_service_expires_neither_entries_nor_pins() {
+    let client = month().await;
+    let mut upload = client.writer.begin(Kind::Backup, SERIES).await.unwrap();
+    upload.add("data", &noise(1, 8 * PACK)[..]).await.unwrap();
+    let ahead_ms = client.store.now_ms() + 40 * DAY;
+    let pruned = client.writer.prune(&retention(31 * DAY, 31 * DAY), ahead_ms, false).await.unwrap();
+    assert_eq!((pruned.bytes, counts(&client).await), (0, [30, 30]));
+    let entry = upload.commit(client.store.now_ms(), vec![]).await.unwrap();
+    assert_eq!(client.reader.verify(&[entry]).await.unwrap(), [[]]);
+}
+
+#[tokio::test]
+async fn a_service_that_is_ahead_expires_nothing_either() {
+    let client = month().await;
+    let now_ms = client.store.now_ms();
+    client.store.wait(40 * DAY);
+    client.writer.prune(&retention(31 * DAY, 31 * DAY), now_ms, false).await.unwrap();
+    assert_eq!(counts(&client).await, [30, 30]);
+}
+
+#[tokio::test]
+async fn a_gradual_prune_deletes_a_tenth_at_most_and_reaches_the_same_end() {
+    let client = month().await;
+    client.store.wait(40 * DAY);
+    let gradual = retention(30 * DAY, DAY).gradual();
+    let prune = async || client.writer.prune(&gradual, client.store.now_ms(), false).await.unwrap();
+    prune().await;
+    assert_eq!(counts(&client).await, [27, 27]);
+    while prune().await.bytes > 0 {}
+    assert_eq!(counts(&client).await, [1, 1]);
+}

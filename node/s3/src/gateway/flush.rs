@@ -200,7 +200,7 @@ impl Transaction<'_> {
 /// The margin is for the cell's clock, by which apply judges the eviction.
 fn is_locked(row: &Row, value: &Value) -> bool {
     let retention = row.object_in(&value.bytes).and_then(|object| object.attributes.retention);
-    retention.is_some_and(|it| it.is_compliance && it.until_ms.saturating_add(DAY_MS) > model::now_ms())
+    retention.is_some_and(|it| it.is_compliance && it.until_ms.saturating_add(DAY_MS) > model::passed_ms())
 }
 
 /// Reads the cell's own rows of a table, with their versions and tombstones.

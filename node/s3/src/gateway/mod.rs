@@ -250,7 +250,10 @@ impl Gateway {
             }
         }
         loop {
-            let pause = if self.expire(model::now_ms()).await.is_ok() { Duration::from_hours(1) } else { TICK * 30 };
+            let passed_ms = model::passed_ms();
+            // It is zero until the node has compared its clock with its peers'.
+            let is_done = self.expire(passed_ms).await.is_ok() && passed_ms > 0;
+            let pause = if is_done { Duration::from_hours(1) } else { TICK * 30 };
             sleep(TICK).await;
             let _ = timeout(pause, self.rules_changed.notified()).await;
         }

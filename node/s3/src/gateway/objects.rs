@@ -172,7 +172,7 @@ impl Bucket {
 
 /// A retention in force can only be extended, unless it is in governance mode and bypassed.
 fn check_retention(object: &Object, new: Option<Retention>, bypass: bool) -> Result {
-    let Some(old) = object.attributes.retention.filter(|it| it.until_ms > model::now_ms()) else { return Ok(()) };
+    let Some(old) = object.attributes.retention.filter(|it| it.until_ms > model::passed_ms()) else { return Ok(()) };
     let extends = new.is_some_and(|new| new.until_ms >= old.until_ms && new.is_compliance == old.is_compliance);
     ensure!(extends || (bypass && !old.is_compliance), AccessDenied, "The object is protected by object lock.");
     Ok(())

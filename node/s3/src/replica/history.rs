@@ -175,7 +175,7 @@ impl Replica {
             if std::mem::replace(&mut history.purged_ms, purged_ms) != purged_ms {
                 history.kept.retain(|it| it.time_ms > purged_ms);
             }
-            history.expire(model::now_ms());
+            history.expire(model::passed_ms());
         })
         .await
     }
@@ -209,21 +209,27 @@ impl Replica {
     /// For a node that has left the bucket: whether it still has a snapshot within the retention.
     pub async fn outlasts_departure(&self) -> bool {
         let _ = self.prune(|history| history.supersede(model::now_ms(), 0)).await;
-        let _ = self.prune(|history| history.expire(model::now_ms())).await;
+        let _ = self.prune(|history| history.expire(model::passed_ms())).await;
         !self.history.lock().await.kept.is_empty()
     }
 
     pub(super) async fn keep_history(&self) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            if let Err(error) = self.follow_clock(model::now_ms()).await {
+            if let Err(error) = self.follow_clocks(model::now_ms(), model::passed_ms()).await {
                 tracing::warn!(%error, "cannot take a snapshot of a bucket");
             }
         }
     }
 
+    #[cfg(test)]
     pub(crate) async fn follow_clock(&self, now_ms: u64) -> Result {
-        self.prune(|history| history.expire(now_ms)).await?;
+        self.follow_clocks(now_ms, now_ms).await
+    }
+
+    /// New snapshots are dated `now_ms`, and old ones expire by `passed_ms`.
+    pub(crate) async fn follow_clocks(&self, now_ms: u64, passed_ms: u64) -> Result {
+        self.prune(|history| history.expire(passed_ms)).await?;
         let History { retention_ms, checked_ms, .. } = *self.history.lock().await;
         if retention_ms > 0 && checked_ms.abs_diff(now_ms) >= SNAPSHOT_EVERY_MS {
             // A capture keeps the cell awake. A change that the root row does not show waits for the daily one.

@@ -131,7 +131,7 @@ impl ShardStore {
                 let is_abandoned = || {
                     file.metadata()
                         .and_then(|it| it.modified())
-                        .is_ok_and(|at| at.elapsed().is_ok_and(|it| it > UPLOAD_IDLE_MAX))
+                        .is_ok_and(|at| bocage_task::internal::agreed::age(at) > UPLOAD_IDLE_MAX)
                 };
                 let is_garbage = match id_of(&file) {
                     Some(id) => lock(&review.0).contains(&id) && !claimed.contains(&id),

@@ -2,6 +2,7 @@
 
 mod supervision;
 mod schedule;
+pub mod agreed;
 
 pub use self::{
     schedule::{Backoff, Interval},
