@@ -2,7 +2,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bocage_blob::Hash;
-use bocage_task::{lock, try_blocking};
+use bocage_task::{internal::Backoff, lock, try_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::Group;
@@ -20,8 +20,9 @@ use crate::{
 
 const DAY: Duration = Duration::from_hours(24);
 const UPKEEP_EVERY: Duration = Duration::from_mins(10);
-/// After a daily snapshot that found no room, since each attempt reads the volumes.
-const NO_ROOM_PAUSE: Duration = Duration::from_hours(1);
+/// After a daily snapshot that found no room. The app is degraded until the next attempt, but each reads the volumes.
+const NO_ROOM_PAUSE_MIN: Duration = Duration::from_secs(30);
+const NO_ROOM_PAUSE_MAX: Duration = Duration::from_hours(1);
 /// Between two daily snapshots that are deleted for room, so that a shortage cannot delete the history at once.
 const THIN_EVERY: Duration = Duration::from_hours(12);
 const RETRY_MIN: Duration = Duration::from_millis(250);
@@ -125,10 +126,17 @@ impl Group {
 
     async fn take_dailies(self: &Arc<Self>) {
         let (mut pause, mut thin_at) = (UPKEEP_EVERY, Duration::ZERO);
+        let mut backoff = Backoff::new(NO_ROOM_PAUSE_MIN, NO_ROOM_PAUSE_MAX);
         loop {
             sleep(pause).await;
             let lacks_room = matches!(self.take_daily(unix_seconds(), &mut thin_at).await, Err(Error::Invalid(_)));
-            pause = if lacks_room { NO_ROOM_PAUSE } else { UPKEEP_EVERY };
+            if lacks_room {
+                pause = backoff.pause();
+                backoff.lengthen();
+            } else {
+                pause = UPKEEP_EVERY;
+                backoff.reset();
+            }
         }
     }
 
