@@ -17,9 +17,24 @@ pub(crate) async fn list(control: &Control, tenant: TenantId, app: Option<&str>)
 
 /// The live app of this name or cell ID, or else the newest deleted one.
 pub(crate) async fn cell_of(control: &Control, tenant: TenantId, app: &str) -> Result<CellId, Failure> {
+    find(control, tenant, app, |_| true).await
+}
+
+/// Like [`cell_of`], but a deleted app that still has its data comes before a newer one that was erased.
+pub(crate) async fn kept_cell_of(control: &Control, tenant: TenantId, app: &str) -> Result<CellId, Failure> {
+    find(control, tenant, app, |deleted| deleted.erased_ms.is_none()).await
+}
+
+async fn find(
+    control: &Control,
+    tenant: TenantId,
+    app: &str,
+    is_preferred: fn(&DeletedApp) -> bool,
+) -> Result<CellId, Failure> {
     match control.cell_of(tenant, app).await {
         Err(failure) if failure.exit == Exit::NotFound => {
-            list(control, tenant, Some(app)).await.unwrap_or_default().first().map(|it| it.cell).ok_or(failure)
+            let all = list(control, tenant, Some(app)).await.unwrap_or_default();
+            all.iter().find(|deleted| is_preferred(deleted)).or(all.first()).map(|deleted| deleted.cell).ok_or(failure)
         }
         found => found,
     }

@@ -26,6 +26,7 @@ pub mod durable;
 pub mod keyfile;
 pub mod sealing;
 pub mod settings;
+mod time;
 pub mod machine;
 pub mod sockets;
 pub mod ports;
@@ -57,6 +58,8 @@ pub mod daemon;
 pub mod internal {
     pub use crate::{
         apps::booking::Booking,
+        backups::settings::{SETTINGS, Settings},
+        control::operations::{OperationState, OperationStatus, copy_path},
         history::health::room::{Failover, INSTANCE_WAITS},
         keyfile::kit::{BackupUrl, Kit, KitError},
         sealing::reseal,

@@ -1,7 +1,7 @@
 //! Makes a new app from a source.
 //!
-//! The app is created without instances, or as a bucket without keys, and is marked as incomplete. It serves only once
-//! all its data has arrived. Repeating an interrupted command resumes it.
+//! The command *stages* the app: it creates it stopped, and stores its release, secrets and settings. The app's nodes
+//! then copy the data and start it. While a voter is too old for that, the command does both. Repeating it resumes.
 
 use bocage_blob::Owner;
 use bocage_node::{
@@ -10,30 +10,37 @@ use bocage_node::{
         api::AppStatus,
         volumes::{Snapshot, VolumeAction},
     },
+    hosting::buckets::INDEX_DISK_BYTES,
+    internal::OperationState,
 };
 use bocage_protocol::{
     app::backup::Restoring,
-    cell::{AuthorityAction, Release, TenantAction, Workload, rollout::Intent},
+    cell::{AuthorityAction, Release, TenantAction, Workload, bucket::BucketRetention, rollout::Intent},
     codec,
     id::{CellId, ContentHash, OpId, SessionId},
+    internal::operation::{Data, Kind, Order},
     placement::Scale,
+    time::Timestamp,
 };
 use bocage_task::bridge;
 use http::Method;
 
 use super::{
+    operation,
     placement::{self, Placement},
-    source::{Origin, Source},
+    shared,
+    source::{Origin, Secrets, Source},
 };
 use crate::{
     attachments,
     authority::Owned,
-    control::Control,
+    control::{self, Control},
     failure::{Exit, Failure},
     folders, say, streams,
     tenant::Tenant,
     upload::Content,
     verb::{
+        billing::terms,
         bucket::Account,
         deploy::{self, Live},
         domains::report,
@@ -49,6 +56,8 @@ pub(super) struct Import<'a> {
     pub(super) source: &'a Source,
     /// As it will be in the end.
     pub(super) release: Release,
+    secrets: Secrets,
+    domains: &'a [String],
 }
 
 pub(crate) async fn into_mesh(
@@ -58,41 +67,93 @@ pub(crate) async fn into_mesh(
     name: Option<&str>,
     placement: &Placement,
 ) -> Result<Live, Failure> {
-    let (mut release, mut domains) = (source.capture.release.clone(), &source.domains[..]);
-    let original = release.app.clone();
-    placement.apply(&mut release.policy)?;
-    release.app = name.or(source.bucket.as_deref()).unwrap_or(&original).into();
-    let is_file = matches!(source.origin, Origin::File(_));
-    if release.policy.is_bucket() {
-        Account { control, tenant }.check_new_name(source.bucket.as_ref().unwrap_or(&original), &release.app).await?;
-    }
-    if !is_file && release.app != original && control.app(tenant.id(), &original).await?.is_some() {
-        // The domains stay with the original.
-        (release.domains, domains) = (Vec::new(), &[]);
-    }
-    let import = Import { control, tenant, source, release };
+    into_mesh_with(control, tenant, source, name, placement, async |_| Ok(())).await
+}
+
+/// `stage` gives the new app what only the caller knows of, before it starts.
+pub(crate) async fn into_mesh_with(
+    control: &Control,
+    tenant: &Tenant,
+    source: &Source,
+    name: Option<&str>,
+    placement: &Placement,
+    stage: impl AsyncFn(&Owned) -> Result<(), Failure>,
+) -> Result<Live, Failure> {
+    let import = Import::new(control, tenant, source, name, placement).await?;
     let cell = Box::pin(import.begin())
         .await
         .map_err(|failure| if failure.code == "unplaceable" { failure.next(placement::ADVICE) } else { failure })?;
+    let app = Owned::new(control, tenant, cell);
+    let full = control.full_status(cell).await?;
+    let state = full.operation.map(|operation| operation.state);
     // An app that an interrupted command has already started may have newer data.
-    if import.release.policy.is_bucket() || is_untouched(&control.app_status(cell).await?) {
-        match Box::pin(import.fill(cell)).await {
-            Err(failure) if !is_file && failure.exit != Exit::Indefinite => {
-                return Err(import.discard(cell, failure).await);
-            }
-            result => result?,
+    let is_staging = state.map_or(import.release.policy.is_bucket() || is_untouched(&full.status), |state| {
+        state == OperationState::Staged
+    });
+    if is_staging {
+        let staged = async {
+            Box::pin(import.stage(&app, state.is_some())).await?;
+            Box::pin(stage(&app)).await
+        };
+        import.or_discard(cell, staged.await).await?;
+    }
+    match state {
+        None => import.start_by_hand(cell).await?,
+        Some(OperationState::Done) => control.say.step("its nodes have already copied the data"),
+        // A copy that is running must survive this command's failure to renew it.
+        Some(OperationState::Copying) => Box::pin(import.order(&app)).await?,
+        Some(_) => import.or_discard(cell, Box::pin(import.order(&app)).await).await?,
+    }
+    if state.is_some() {
+        let done = import.or_discard(cell, operation::watch(&app, &import.release.app, source.id).await).await?;
+        if let Some(missing) = &done.missing {
+            say::warning(format!(
+                "the data lacks {}\nAn earlier backup or snapshot may have them.",
+                say::printable(missing)
+            ));
+        }
+        if let Some(error) = done.error {
+            let what = format!("the data is complete, but the app cannot start: {}", say::printable(&error));
+            return Err(Failure::new(Exit::Partial, "stopped", what).next("then start it with `bocage scale`"));
         }
     }
-    let app = Owned { tenant: tenant.clone(), control: control.clone(), cell };
-    for domain in domains {
-        if let Err(failure) = app.change(AuthorityAction::AddDomain(domain.clone())).await {
-            say::warning(say::printable(&format!("cannot add the domain {domain}: {}", failure.what)));
-        }
+    let live = Box::pin(import.await_start(cell)).await;
+    // Otherwise the same command could not be repeated to wait for the app.
+    if state.is_some() && live.is_ok() {
+        let _ = operation::close(&app).await;
     }
-    Box::pin(import.start(cell)).await
+    live
 }
 
-impl Import<'_> {
+impl<'a> Import<'a> {
+    async fn new(
+        control: &'a Control,
+        tenant: &'a Tenant,
+        source: &'a Source,
+        name: Option<&str>,
+        placement: &Placement,
+    ) -> Result<Self, Failure> {
+        let (mut release, mut domains) = (source.capture.release.clone(), &source.domains[..]);
+        let (original, secrets) = (release.app.clone(), placement.sharing.secrets(&release, &source.secrets));
+        placement.apply(&mut release.policy)?;
+        placement.sharing.apply(&mut release);
+        release.app = name.or(source.bucket.as_deref()).unwrap_or(&original).into();
+        if release.policy.is_bucket() {
+            let old_name = source.bucket.as_ref().unwrap_or(&original);
+            Account { control, tenant }.check_new_name(old_name, &release.app).await?;
+            // The captured figure includes the objects, which the new cell adds by itself.
+            release.policy.replica.disk_bytes = INDEX_DISK_BYTES;
+        }
+        if release.app != original && control.app(tenant.id(), &original).await?.is_some() {
+            shared::warnings(&release, &original).iter().for_each(say::warning);
+            if !matches!(source.origin, Origin::File(_)) {
+                // The domains stay with the original.
+                (release.domains, domains) = (Vec::new(), &[]);
+            }
+        }
+        Ok(Self { control, tenant, source, release, secrets, domains })
+    }
+
     async fn begin(&self) -> Result<CellId, Failure> {
         let (control, app) = (self.control, &self.release.app);
         if let Some(there) = control.app(self.tenant.id(), app).await? {
@@ -118,6 +179,7 @@ impl Import<'_> {
         (release.policy.scale.min, release.policy.scale.max) = (instances, instances);
         let mut intent = Intent::default();
         (intent.imports, intent.file_secrets) = (true, self.source.capture.file_secrets());
+        intent.awaits_data = Some(self.source.id);
         intent.ceiling = crate::ceiling::quote(control, &self.release.policy).await?;
         let deployed =
             deploy::found(control, self.tenant, app, &content, TenantAction::Release(Box::new(release)), intent)
@@ -131,7 +193,9 @@ impl Import<'_> {
     /// An app that exists already must have been left by an import from this very source.
     async fn must_be_ours(&self, cell: CellId) -> Result<(), Failure> {
         let full = self.control.full_status(cell).await?;
+        let finished = full.operation.filter(|operation| !operation.in_place).map(|operation| operation.source);
         let is_ours = match full.restoring {
+            None if finished.is_some() => finished == Some(self.source.id.to_string()),
             Some(source) if source == self.source.id.to_string() => true,
             Some(_) => return Err(self.other_import()),
             None if self.mark(cell).await?.is_some() => true,
@@ -161,24 +225,82 @@ impl Import<'_> {
         .next(format!("repeat that command, choose another --name, or delete the app: bocage rm {app}"))
     }
 
-    async fn fill(&self, cell: CellId) -> Result<(), Failure> {
-        let (control, tenant, source) = (self.control, self.tenant, self.source);
-        self.set_restoring(cell, Some(source.id)).await?;
+    /// Stores all but the volumes and objects, and those too unless the cell `has_operation`.
+    async fn stage(&self, app: &Owned, has_operation: bool) -> Result<(), Failure> {
+        let (control, tenant, source, cell) = (self.control, self.tenant, self.source, app.cell);
+        if !has_operation {
+            self.set_restoring(cell, Some(source.id)).await?;
+            // Before a bucket's keys, because such a cell does not hold back requests.
+            self.upload(cell).await?;
+        }
         if self.release.policy.is_bucket() {
-            let account = Account { control, tenant };
-            account.load_objects(cell, source.open(OBJECTS, control.say), source.bucket.as_deref()).await?;
             // The id of a key names its tenant and its app.
             let is_same = source.capture.tenant == tenant.id() && source.capture.release.app == self.release.app;
-            return account.restore_keys(&self.release.app, if is_same { &source.secrets } else { &[] }).await;
+            let secrets = if is_same { &self.secrets[..] } else { &[] };
+            Account { control, tenant }.restore_keys(&self.release.app, secrets).await?;
+        } else {
+            self.write_keys(cell).await?;
+            self.write_crdt_keys(cell).await?;
+            if !self.secrets.is_empty() {
+                let there = secrets::sealed(control, cell).await?;
+                secrets::seal(control, tenant, cell, &there, &self.secrets, Intent::default()).await?;
+            }
         }
-        self.write_keys(cell).await?;
-        self.write_crdt_keys(cell).await?;
-        self.volumes(cell).await?;
-        if !source.secrets.is_empty() {
-            let there = secrets::sealed(control, cell).await?;
-            secrets::seal(control, tenant, cell, &there, &source.secrets, Intent::default()).await?;
+        for domain in self.domains {
+            if let Err(failure) = app.change(AuthorityAction::AddDomain(domain.clone())).await {
+                say::warning(say::printable(&format!("cannot add the domain {domain}: {}", failure.what)));
+            }
+        }
+        if let Err(failure) = self.restore_settings(app).await {
+            say::warning(format!("cannot restore its budget or its retention of snapshots: {}", failure.what));
         }
         Ok(())
+    }
+
+    async fn restore_settings(&self, app: &Owned) -> Result<(), Failure> {
+        let settings = &self.source.settings;
+        if let Some(budget) = settings.budget {
+            terms::amend(app, |terms| terms.budget = Some(budget)).await?;
+        }
+        if let Some(period) = settings.bucket_retention.filter(|period| *period != BucketRetention::default().period) {
+            let path = format!("/v1/cells/{}/buckets/retention", app.cell);
+            let mut retention: BucketRetention = control::decode(&self.control.octets(&path).await?)?;
+            (retention.period, retention.purged) = (period, Timestamp(0));
+            self.control.submit(app.cell, &self.tenant.command(Some(app.cell), retention.action())).await?;
+        }
+        Ok(())
+    }
+
+    /// Commits the operation. Data that the nodes cannot fetch is uploaded first.
+    async fn order(&self, app: &Owned) -> Result<(), Failure> {
+        let data = if let Some(data) = operation::access(app, self.source).await? {
+            data
+        } else {
+            self.upload(app.cell).await?;
+            Data::Present
+        };
+        if !self.release.policy.is_bucket() {
+            self.unmark(app.cell).await?;
+        }
+        let kind = match self.source.origin {
+            Origin::File(_) => Kind::Import,
+            Origin::Node { at_ms: None, .. } => Kind::Undelete,
+            Origin::Node { .. } | Origin::Backup(_) => Kind::Restore,
+        };
+        let (Scale { min, max, .. }, only) = (self.release.policy.scale, self.source.bucket.clone());
+        operation::commit(app, &Order { kind, source: self.source.id, release: 1, data, only, scale: Some((min, max)) })
+            .await
+    }
+
+    /// Sends the volumes or objects through this machine.
+    async fn upload(&self, cell: CellId) -> Result<(), Failure> {
+        let (control, tenant, source) = (self.control, self.tenant, self.source);
+        if !self.release.policy.is_bucket() {
+            return self.volumes(cell).await;
+        }
+        Account { control, tenant }
+            .load_objects(cell, source.open(OBJECTS, control.say), source.bucket.as_deref())
+            .await
     }
 
     async fn volumes(&self, cell: CellId) -> Result<(), Failure> {
@@ -200,6 +322,16 @@ impl Import<'_> {
         Ok(())
     }
 
+    /// A definite failure leaves no app behind, unless repeating the command would resume an upload.
+    async fn or_discard<T>(&self, cell: CellId, result: Result<T, Failure>) -> Result<T, Failure> {
+        match result {
+            Err(failure) if !matches!(self.source.origin, Origin::File(_)) && failure.exit != Exit::Indefinite => {
+                Err(self.discard(cell, failure).await)
+            }
+            result => result,
+        }
+    }
+
     async fn discard(&self, cell: CellId, failure: Failure) -> Failure {
         let outcome = match rm::purge(self.control, self.tenant, cell).await {
             Ok(()) => "nothing was restored".into(),
@@ -208,14 +340,19 @@ impl Import<'_> {
         Failure { what: format!("{}; {outcome}", failure.what.trim_end_matches('.')), ..failure }
     }
 
-    async fn start(&self, cell: CellId) -> Result<Live, Failure> {
-        let (control, app, Scale { min, max, .. }) =
-            (self.control, self.release.app.clone(), self.release.policy.scale);
+    /// For a cell that keeps no operation.
+    async fn start_by_hand(&self, cell: CellId) -> Result<(), Failure> {
+        let Scale { min, max, .. } = self.release.policy.scale;
         self.submit(cell, usize::MAX - 1, TenantAction::Scale { min, max }).await?;
         self.set_restoring(cell, None).await?;
         if !self.release.policy.is_bucket() {
             self.unmark(cell).await?;
         }
+        Ok(())
+    }
+
+    async fn await_start(&self, cell: CellId) -> Result<Live, Failure> {
+        let (control, app, max) = (self.control, self.release.app.clone(), self.release.policy.scale.max);
         let (edge, status) = (deploy::edge_of(control).await?, deploy::until_running(control, cell, 1).await?);
         let host =
             control.app(self.tenant.id(), &app).await?.and_then(|it| it.hosts.into_iter().next()).unwrap_or_default();
@@ -232,6 +369,7 @@ impl Import<'_> {
         };
         let state = if max == 0 { "stopped, as it was," } else { "live" };
         control.say.step(say::green(&format!("{app} is {state} with {data}")));
+        crate::addresses::announce(control, cell, max > 0).await;
         let url = url.unwrap_or_else(|| deploy::url(&host, &edge));
         Ok(Live { app, cell: cell.to_string(), release: current(&status), host, url })
     }
@@ -261,6 +399,6 @@ fn is_untouched(status: &AppStatus) -> bool {
     status.scale_max == 0 && current(status) == 1
 }
 
-fn current(status: &AppStatus) -> u64 {
+pub(super) fn current(status: &AppStatus) -> u64 {
     status.releases.iter().find(|release| release.current).map_or(0, |release| release.number)
 }

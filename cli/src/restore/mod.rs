@@ -2,7 +2,10 @@
 
 mod source;
 mod mesh;
+mod in_place;
+pub(crate) mod operation;
 mod placement;
+mod shared;
 mod stores;
 mod scratch;
 pub(crate) mod directory;
@@ -10,7 +13,8 @@ pub(crate) mod directory;
 use bocage_protocol::id::CellId;
 
 pub(crate) use self::{
-    mesh::into_mesh,
+    in_place::InPlace,
+    mesh::{into_mesh, into_mesh_with},
     placement::Placement,
     source::{Source, holder, state_at},
 };

@@ -9,6 +9,7 @@ pub(super) const ADVICE: &str =
     "ask for more quota, or relax its placement: --allow-degraded, --home or --any-operator";
 
 #[derive(Debug, Default, Args)]
+#[group(args = ["allow_degraded", "home", "any_operator", "without_jobs", "without_bucket"], multiple = true)]
 pub(crate) struct Placement {
     /// Let the new app have fewer voters, or share sites or operators, if necessary
     #[arg(long)]
@@ -19,6 +20,8 @@ pub(crate) struct Placement {
     /// Drop the new app's requirements of operators, and its maximum price
     #[arg(long)]
     any_operator: bool,
+    #[command(flatten)]
+    pub(super) sharing: super::shared::Sharing,
 }
 
 impl Placement {

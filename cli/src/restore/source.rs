@@ -2,11 +2,12 @@
 
 use bocage_node::{
     backups::format::{STATE, VOLUMES},
+    internal::{SETTINGS, Settings},
     sealing,
 };
 use bocage_protocol::{
     cell::Capture,
-    id::{CellId, ContentHash},
+    id::{CellId, ContentHash, NodeId},
 };
 use bocage_task::bridge::Reader;
 use bocage_volume::REPLAY_END;
@@ -28,7 +29,7 @@ use crate::{
     },
 };
 
-type Secrets = Vec<(String, Vec<u8>)>;
+pub(super) type Secrets = Vec<(String, Vec<u8>)>;
 
 pub(crate) struct Source {
     /// The same whenever a command is repeated, so that it can resume.
@@ -37,6 +38,7 @@ pub(crate) struct Source {
     pub(super) secrets: Secrets,
     /// Those that were added by command.
     pub(super) domains: Vec<String>,
+    pub(super) settings: Settings,
     /// One of the buckets that share a cell.
     pub(super) bucket: Option<String>,
     pub(super) origin: Origin,
@@ -45,24 +47,48 @@ pub(crate) struct Source {
 pub(super) enum Origin {
     File(Bundle),
     Backup(Point),
-    Node { control: Control, node: String, at_ms: Option<u64> },
+    Node {
+        control: Control,
+        /// The prefix of the node's paths.
+        node: String,
+        /// That node, if it can send the data to other nodes.
+        holder: Option<NodeId>,
+        at_ms: Option<u64>,
+    },
 }
 
 impl Source {
     pub(crate) fn of_bundle(bundle: Bundle, tenant: &Tenant) -> Result<Self, Failure> {
         let secrets = if bundle.tenant == tenant.id() { open_secrets(tenant, &bundle.capture)? } else { Vec::new() };
         let (id, capture) = (bundle.head.state.content, bundle.capture.clone());
-        Ok(Self { id, capture, secrets, domains: Vec::new(), bucket: None, origin: Origin::File(bundle) })
+        Ok(Self {
+            id,
+            capture,
+            secrets,
+            domains: Vec::new(),
+            settings: Settings::default(),
+            bucket: None,
+            origin: Origin::File(bundle),
+        })
     }
 
     pub(crate) async fn of_backup(point: Point) -> Result<Self, Failure> {
         let (capture, extras) = point.state().await?;
         let id = ContentHash::of(format!("{} {:?}", point.backup.id, point.until_ms).as_bytes());
         let secrets = extras.secrets.into_iter().map(|(name, value)| (name, value.to_vec())).collect();
-        Ok(Self { id, capture, secrets, domains: extras.domains, bucket: None, origin: Origin::Backup(point) })
+        let settings = extras.settings.unwrap_or_default();
+        Ok(Self {
+            id,
+            capture,
+            secrets,
+            domains: extras.domains,
+            settings,
+            bucket: None,
+            origin: Origin::Backup(point),
+        })
     }
 
-    pub(super) async fn of_app(
+    pub(crate) async fn of_app(
         control: &Control,
         tenant: &Tenant,
         cell: CellId,
@@ -73,13 +99,17 @@ impl Source {
         capture.secrets = crate::verb::secrets::for_present_key(control, tenant, cell, capture.secrets).await;
         let authority = Owned { tenant: tenant.clone(), control: control.clone(), cell }.authority().await;
         let authority = authority.inspect_err(|it| say::warning(format!("cannot read its domains: {}", it.what)));
+        let settings = settings_at(control, &node).await?;
+        // A node that has no settings to send is too old to send data to its peers.
+        let holder = settings.as_ref().and_then(|_| node.rsplit('/').next()?.parse().ok());
         Ok(Self {
+            settings: settings.unwrap_or_default(),
             id: ContentHash::of(format!("{cell} {at_ms:?}").as_bytes()),
             secrets: open_secrets(tenant, &capture)?,
             capture,
             domains: authority.into_iter().flatten().flat_map(|it| it.domains.into_keys()).collect(),
             bucket: None,
-            origin: Origin::Node { control: control.clone(), node, at_ms },
+            origin: Origin::Node { control: control.clone(), node, holder, at_ms },
         })
     }
 
@@ -101,7 +131,7 @@ impl Source {
         let (stream, total) = match &self.origin {
             Origin::File(bundle) => return bundle.open(&format!("{part}.tar")),
             Origin::Backup(point) => (point.open(part), point.size_bytes()),
-            Origin::Node { control, node, at_ms } => {
+            Origin::Node { control, node, at_ms, .. } => {
                 let (root, _) = self.capture.release.workload.stored().unwrap_or_default();
                 let at = at_ms.map(|at| format!("&at_ms={at}")).unwrap_or_default();
                 (control.download(&format!("{node}/parts/{part}?root={root}{at}")).await?, 0)
@@ -135,6 +165,14 @@ pub(crate) async fn holder(control: &Control, cell: CellId, at_ms: Option<u64>) 
 /// An encoded capture with the CRDT stores.
 pub(crate) async fn state_at(control: &Control, node: &str) -> Result<Vec<u8>, Failure> {
     streams::read_all(STATE, control.download(&format!("{node}/parts/{STATE}")).await?).await
+}
+
+/// `None` from a node before 0.4.0.
+async fn settings_at(control: &Control, node: &str) -> Result<Option<Settings>, Failure> {
+    match control.octets(&format!("{node}/parts/{SETTINGS}")).await {
+        Err(failure) if failure.exit == Exit::NotFound => Ok(None),
+        encoded => control::decode(&encoded?).map(Some),
+    }
 }
 
 fn open_secrets(tenant: &Tenant, capture: &Capture) -> Result<Secrets, Failure> {

@@ -1,6 +1,7 @@
 //! The tenant's side of a backup repository.
 
 mod keys;
+mod chain;
 mod point;
 mod rewrap;
 
@@ -14,8 +15,9 @@ use bocage_protocol::{
 };
 
 pub(crate) use self::{
+    chain::{backups, gaps, restorable},
     keys::{Keys, create, seal_settings},
-    point::{Point, When, gaps},
+    point::{Point, When},
 };
 use crate::{
     authority::{Owned, explain_old_node},

@@ -2,14 +2,14 @@
 
 use std::io;
 
-use bocage_backup::{Entry, EntryId, Kind, Listing, Reader};
-use bocage_node::{
-    backups::format::{EXTRAS, Extras, STATE, VOLUMES},
-    settings::wall,
+use bocage_backup::{Entry, EntryId, Kind, Listing, Reader, internal::ReadPlan};
+use bocage_node::backups::format::{EXTRAS, Extras, STATE, VOLUMES};
+use bocage_protocol::{
+    cell::Capture,
+    codec::{self, Blob},
+    internal::operation::ORDER_LASTS,
 };
-use bocage_protocol::{cell::Capture, codec, time::millis};
 use bocage_task::bridge;
-use bocage_volume::Span;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio_util::{
@@ -17,7 +17,11 @@ use tokio_util::{
     task::AbortOnDropHandle,
 };
 
-use super::{label, unreadable};
+use super::{
+    backups,
+    chain::{batches, follow},
+    label, unreadable,
+};
 use crate::{
     failure::{Exit, Failure},
     say,
@@ -42,17 +46,26 @@ pub(crate) struct Point {
     /// Where the replay stops, if that is before its end.
     pub(crate) until_ms: Option<u64>,
     pub(crate) time_ms: u64,
+    /// Further roots that the target's certificate needs.
+    pub(crate) roots: Option<Blob>,
 }
 
 impl Point {
     pub(crate) async fn find(reader: Reader, when: When) -> Result<Self, Failure> {
-        let backups = reader.list(Kind::Backup, ..).await?;
+        let backups = backups(&reader).await?;
         let backup = choose(&backups, when)?.clone();
         if let (When::Latest, Some(other)) = (when, backups.entries.iter().rfind(|it| it.series != backup.series)) {
             let (time, id) = (say::time(other.time_ms), other.id);
             say::warning(format!("the app was created anew after {time}. For the one before it, add --backup {id}"));
         }
-        let mut point = Self { reader, volumes: vec![backup.clone()], until_ms: None, time_ms: backup.time_ms, backup };
+        let mut point = Self {
+            reader,
+            volumes: vec![backup.clone()],
+            until_ms: None,
+            time_ms: backup.time_ms,
+            backup,
+            roots: None,
+        };
         let (base, at) = match (label(&point.backup)?.volumes, when) {
             (Some(base), When::At(at)) => (base, Some(at)),
             (Some(base), When::Latest) => (base, None),
@@ -96,6 +109,43 @@ impl Point {
         .next(format!("restore that moment with {before}{after}")))
     }
 
+    /// A warning, if the data was written under a later release than the one that the backup holds.
+    pub(crate) async fn newer_release(&self) -> Result<Option<String>, Failure> {
+        let held = label(&self.backup)?.release;
+        let mut later = Vec::new();
+        for entry in &self.volumes {
+            let label = label(entry)?;
+            // An entry of release 0.3.0 only shows that the deploy came after its start.
+            let deployed_ms = label.deployed_ms.or(label.volumes.map(|span| span.from_ms)).unwrap_or(0);
+            later.extend((label.release > held && deployed_ms <= self.time_ms).then_some((label.release, deployed_ms)));
+        }
+        let (Some((_, first_ms)), Some(&(newest, _))) = (later.first(), later.last()) else { return Ok(None) };
+        let before = if *first_ms > self.backup.time_ms {
+            format!("--at {}", exact(first_ms - 1))
+        } else {
+            format!("--backup {}", self.backup.id)
+        };
+        let all = backups(&self.reader).await?.entries;
+        let holds_newest = |entry: &&Entry| {
+            entry.series == self.backup.series && label(entry).is_ok_and(|label| label.release == newest)
+        };
+        let after = match all.iter().find(holds_newest) {
+            Some(entry) => format!("restore --backup {} from {}", entry.id, say::time(entry.time_ms)),
+            None => "deploy it again afterwards, because no backup holds it".into(),
+        };
+        Ok(Some(format!(
+            "release {newest} may have migrated this data, but the backup holds release {held}.\n\
+             For the data of release {held}, restore {before}. For release {newest}, {after}."
+        )))
+    }
+
+    /// The number of the release that last wrote the data.
+    pub(crate) fn writing_release(&self) -> Result<u64, Failure> {
+        let labels = self.volumes.iter().map(label).collect::<Result<Vec<_>, _>>()?;
+        let deployed = labels.iter().filter(|label| label.deployed_ms.is_none_or(|at| at <= self.time_ms));
+        Ok(deployed.map(|label| label.release).max().unwrap_or(label(&self.backup)?.release))
+    }
+
     /// The time of the last batch that can matter. Another app's batches may lie between this one's.
     async fn horizon(&self, at: Option<u64>) -> Result<u64, Failure> {
         let Some(at) = at else { return Ok(u64::MAX) };
@@ -113,8 +163,19 @@ impl Point {
     }
 
     /// The volumes are followed by their changes.
+    fn entries(&self, part: &str) -> Vec<Entry> {
+        if part == VOLUMES { self.volumes.clone() } else { vec![self.backup.clone()] }
+    }
+
+    /// With which a node reads the part itself.
+    pub(crate) async fn plan(&self, part: &str) -> Result<ReadPlan, Failure> {
+        let mut plan = ReadPlan::new(&self.reader, &self.entries(part), part, ORDER_LASTS).await?;
+        plan.roots = self.roots.as_deref().map(<[u8]>::to_vec);
+        Ok(plan)
+    }
+
     pub(crate) fn open(&self, part: &'static str) -> bridge::Reader {
-        let entries = if part == VOLUMES { self.volumes.clone() } else { vec![self.backup.clone()] };
+        let entries = self.entries(part);
         let reader = self.reader.clone();
         let opened = stream::iter(entries).map(move |entry| {
             let reader = reader.clone();
@@ -151,67 +212,6 @@ fn choose(backups: &Listing, when: When) -> Result<&Entry, Failure> {
     })
 }
 
-fn batches<'a>(journal: &'a Listing, backup: &Entry) -> Result<Vec<(Span, &'a Entry)>, Failure> {
-    let own = journal.entries.iter().filter(|it| it.series == backup.series);
-    let mut batches =
-        own.map(|it| Ok((label(it)?.volumes.unwrap_or_default(), it))).collect::<Result<Vec<_>, Failure>>()?;
-    batches.sort_by_key(|(span, _)| span.to.count);
-    Ok(batches)
-}
-
-/// The batches that lead from `base` to the time `at` or as far as they go, and the time that they reach.
-fn follow<T: Copy>(base: Span, batches: &[(Span, T)], at: Option<u64>) -> (Vec<T>, u64) {
-    let (mut used, mut last) = (Vec::new(), base);
-    for (span, batch) in batches {
-        let extends = span.continues(last.to) || (span.to == last.to && span.until_ms > last.until_ms);
-        if extends && at.is_none_or(|at| last.until_ms < at) {
-            used.push(*batch);
-            last = *span;
-        }
-    }
-    (used, last.until_ms)
-}
-
-/// The times within the newest backup's window after which a batch is missing from the middle of a chain.
-pub(crate) fn gaps(backups: &Listing, journal: &Listing) -> Result<Vec<u64>, Failure> {
-    let Some(newest) = backups.entries.last() else { return Ok(Vec::new()) };
-    let window_from_ms = wall().0.saturating_sub(millis(label(newest)?.window));
-    let (batches, mut gaps, mut next_ms) = (batches(journal, newest)?, Vec::new(), u64::MAX);
-    for backup in backups.entries.iter().rev().filter(|it| it.series == newest.series) {
-        let Some(base) = label(backup)?.volumes.filter(|_| next_ms > window_from_ms) else { break };
-        let reached = follow(base, &batches, None).1;
-        gaps.extend(
-            batches.iter().any(|(span, _)| reached < span.until_ms && span.until_ms < next_ms).then_some(reached),
-        );
-        next_ms = backup.time_ms;
-    }
-    Ok(gaps)
-}
-
 fn exact(ms: u64) -> jiff::Timestamp {
     jiff::Timestamp::from_millisecond(ms.cast_signed()).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn span((chain, from, to, until_ms): (u64, u64, u64, u64)) -> Span {
-        let mut span = Span::default();
-        (span.from.chain, span.to.chain, span.from.count, span.to.count, span.until_ms) =
-            (chain, chain, from, to, until_ms);
-        span
-    }
-
-    #[test]
-    fn a_chain_skips_repeats_and_other_chains_and_stops_at_a_gap() {
-        let spans =
-            [(1, 0, 4, 9), (1, 4, 7, 20), (1, 4, 7, 20), (2, 7, 8, 25), (1, 7, 9, 30), (1, 9, 9, 40), (1, 10, 12, 50)];
-        let batches: Vec<_> = spans.into_iter().map(span).zip(0..).collect();
-        for (at, used, reached) in
-            [(Some(10), &[][..], 10), (Some(11), &[1], 20), (Some(21), &[1, 4], 30), (None, &[1, 4, 5], 40)]
-        {
-            assert_eq!(follow(span((1, 5, 5, 10)), &batches, at), (used.to_vec(), reached), "{at:?}");
-        }
-    }
 }

@@ -45,6 +45,7 @@ impl Owned {
             what: format!("the S3 credentials for {url} were encrypted to your lost key: {}", failure.what),
             ..failure
         })?;
+        let location = location.located().await?;
         let reader = location.open(keys).await?;
         if let Some(newest) = reader.list(Kind::Backup, ..).await?.entries.last()
             && newest.series != self.cell.0

@@ -170,6 +170,9 @@ fn details(Report { full, services, addresses, domains, warnings, .. }: &Report)
     if let Some(failover) = &full.failover {
         let _ = writeln!(text, "\n{}", failover_line(failover));
     }
+    if let Some(operation) = full.operation.as_ref().and_then(crate::restore::operation::describe) {
+        let _ = writeln!(text, "\n{operation}");
+    }
     if let Some(backups) = &full.backups {
         let _ = writeln!(text, "\nbackups: {}", super::backups::describe(backups));
     }

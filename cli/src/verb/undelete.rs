@@ -13,7 +13,8 @@ use crate::{
     deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
-    restore, say,
+    restore::{self, Source},
+    say,
 };
 
 #[derive(Debug, Args)]
@@ -58,9 +59,15 @@ impl Undelete {
                 "some of its nodes were too old to keep volumes and objects, so this fails if no copy is left",
             );
         }
-        let live = Box::pin(restore::copy(&control, &tenant, cell, name, None, &self.placement)).await?;
+        let (source, deleted) =
+            (Box::pin(Source::of_app(&control, &tenant, cell, None)).await?, Owned::new(&control, &tenant, cell));
+        let resume = async |copy: &Owned| {
+            backups::resume(at, &deleted, copy, &app, name).await;
+            Ok(())
+        };
+        let live =
+            Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, resume)).await?;
         let copy = Owned::new(&control, &tenant, live.cell.parse().expect("a node names cells by their ids"));
-        backups::resume(at, &Owned { tenant, control, cell }, &app, name).await;
         Box::pin(crate::group::removal::revive_all(&copy, &self.placement)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(

@@ -61,6 +61,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         store::element(&text, "Code").is_some(),
         store::is_document(bytes),
         repository::KeyFile::parse("", bytes).is_ok(),
+        minicbor::decode::<read::plan::ReadPlan>(bytes).is_ok_and(|plan| plan.is_valid()),
         manifest::header_range("", bytes).is_ok(),
         minicbor::decode::<manifest::Header>(bytes).is_ok(),
         minicbor::decode(bytes).is_ok_and(|(packs, streams)| manifest::Contents::new(packs, streams).is_some()),

@@ -9,8 +9,8 @@ use crate::{
     name::PackName,
 };
 
-const CHUNK_BYTES_MAX: u32 = 2 << 20;
-const PACK_BYTES_MAX: u32 = 16 << 20;
+pub(crate) const CHUNK_BYTES_MAX: u32 = 2 << 20;
+pub(crate) const PACK_BYTES_MAX: u32 = 16 << 20;
 
 /// A keyed hash of the plaintext.
 pub(crate) type ChunkId = [u8; 16];

@@ -32,6 +32,12 @@ pub struct Label {
     pub window: Duration,
     #[n(4)]
     pub volumes: Option<Span>,
+    /// The cell's recovery epoch and log index, which order the backups of one app whatever their dates.
+    #[n(5)]
+    pub order: Option<(u64, u64)>,
+    /// When `release` was deployed.
+    #[n(6)]
+    pub deployed_ms: Option<u64>,
 }
 
 /// What a capture lacks.
@@ -44,6 +50,10 @@ pub struct Extras {
     /// Those that were added by command.
     #[n(1)]
     pub domains: Vec<String>,
+    /// `None` in a backup of release 0.3.0.
+    #[n(2)]
+    #[doc(hidden)]
+    pub settings: Option<super::settings::Settings>,
 }
 
 /// Sealed in a plan.

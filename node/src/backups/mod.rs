@@ -1,11 +1,13 @@
 //! Backups outside the mesh. See `docs/design/backups.md`.
 //!
 //! `parts` reads an app as a few streams, for backups, exports and copies. `upload` sends them to the tenant's
-//! repository when the protocol's controllers say so.
+//! repository when the protocol's controllers say so, and `operation` loads them into an app.
 
 pub mod format;
+pub(crate) mod settings;
 mod parts;
 mod upload;
+pub(crate) mod operation;
 
 use std::{
     collections::BTreeMap,
@@ -18,6 +20,7 @@ use bocage_protocol::{
     app::{
         Record as _,
         backup::{Archiver, Plan, Scheduler, window},
+        internal::{Copier, LagWatch},
     },
     id::{CellId, TenantId},
 };
@@ -27,7 +30,7 @@ use tokio::sync::Semaphore;
 
 use crate::{apps::Host, content::Contents, outbound::Outbound, public::certificates::reseal, workloads::Workloads};
 
-/// Backups that one node uploads at once, and as many batches of changes. Others wait.
+/// Backups that one node uploads at once, and as many batches of changes and restores. Others wait.
 const UPLOADS_MAX: usize = 8;
 /// Of those, for one tenant.
 const UPLOADS_PER_TENANT_MAX: usize = 2;
@@ -40,6 +43,8 @@ pub(crate) struct Backups {
     outbound: Arc<Outbound>,
     uploads: Turns,
     shipments: Turns,
+    copies: Turns,
+    copied: operation::Counters,
 }
 
 /// One tenant's slow target must not take every place.
@@ -65,8 +70,16 @@ impl Turns {
 
 impl Backups {
     pub(crate) fn new(workloads: Arc<Workloads>, contents: Arc<Contents>, outbound: Arc<Outbound>) -> Self {
-        let (uploads, shipments) = (Turns::new(), Turns::new());
-        Self { host: workloads.host.clone(), workloads, contents, outbound, uploads, shipments }
+        Self {
+            host: workloads.host.clone(),
+            workloads,
+            contents,
+            outbound,
+            uploads: Turns::new(),
+            shipments: Turns::new(),
+            copies: Turns::new(),
+            copied: operation::Counters::default(),
+        }
     }
 
     /// Never ends.
@@ -75,6 +88,8 @@ impl Backups {
         tokio::join!(
             apps.control::<Scheduler>(self.clone()),
             apps.control::<Archiver>(self.clone()),
+            apps.control::<LagWatch>(self.clone()),
+            apps.control::<Copier>(self.clone()),
             apps.reconcile(|cell| self.share_access(cell)),
             apps.reconcile(|cell| self.keep_history(cell)),
         );

@@ -82,6 +82,14 @@ impl Backups {
         }))
     }
 
+    /// A bucket's objects, or else the volumes.
+    pub(crate) async fn data(&self, app: &Description, at_ms: Option<u64>) -> Result<Reader, BoxError> {
+        if app.is_erased() {
+            return Err(format!("{} has been erased", app.app).into());
+        }
+        if app.policy.is_bucket() { self.objects(app).await } else { Ok(self.base(app, at_ms).await?.1) }
+    }
+
     /// It has every write that was acknowledged before the call.
     async fn capture(&self, app: &Description) -> Result<Capture, BoxError> {
         let index = match app.removed {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use bocage_backup::{Error, Kind, Repository, Retention, Writer, internal::continuing};
+use bocage_backup::{Error, Kind, Pruned, Repository, Retention, Writer, internal::continuing};
 use bocage_protocol::{
     app::{
         self,
         backup::{Archive, Archiver, Attempt, Made, Plan, Progress, Scheduler, Shipped, window},
+        internal::LagWatch,
     },
     cell::{Description, data::DataState, history::Incident},
     codec::{self, Blob},
@@ -18,12 +19,13 @@ use tokio::time::{sleep, timeout};
 use super::{
     Backups,
     format::{Access, EXTRAS, Extras, Label, OBJECTS, RELEASE, STATE, VOLUMES},
+    settings::Settings,
 };
-use crate::{
-    apps::Executor, history::record_incident, public::certificates::unseal, runtime::BoxError, sealing, settings::wall,
-};
+use crate::{apps::Executor, history::record_incident, public::certificates::unseal, runtime::BoxError, sealing, time};
 
 const LOOK: Duration = Duration::from_secs(5);
+/// Of an error in an event or a record.
+const ERROR_CHARS_MAX: usize = 400;
 
 impl Executor<Scheduler> for Backups {
     async fn facts(&self, app: &Description) -> bool {
@@ -48,30 +50,49 @@ impl Executor<Scheduler> for Backups {
 
 impl Executor<Archiver> for Backups {
     async fn facts(&self, app: &Description) -> Option<Blob> {
-        let volumes = self.volumes().ok().filter(|_| app.policy.has_volumes() && self.is_fit(app))?;
-        let history = timeout(LOOK, volumes.history(GroupId(app.cell.0))).await.ok()?.ok()?;
-        Some(codec::encode(&history.position))
+        if self.is_fit(app) { self.position(app).await } else { None }
     }
 
     async fn execute(&self, app: &Description, after: Blob) -> Shipped {
-        let error = match Box::pin(self.ship(app, &after)).await {
-            Ok(shipped) => return shipped,
-            Err(error) => explain(&error),
+        let shipped = Box::pin(self.ship(app, &after)).await.unwrap_or_else(|error| Shipped::Failed(explain(&error)));
+        let news = match (&shipped, Plan::of(app).and_then(|plan| Archive::of(app, &plan))) {
+            (Shipped::Gone, Some(archive)) => Incident::ArchiveGap { since: archive.until },
+            (Shipped::Failed(error), Some(archive)) if archive.error.is_none() => failed(error),
+            _ => return shipped,
         };
-        if Plan::of(app).and_then(|plan| Archive::of(app, &plan)).is_some_and(|it| it.error.is_none()) {
-            record_incident(&self.host, app, failed(&error)).await;
-        }
-        Shipped::Failed(error)
+        record_incident(&self.host, app, news).await;
+        shipped
+    }
+}
+
+impl Executor<LagWatch> for Backups {
+    async fn facts(&self, app: &Description) -> Option<Blob> {
+        if Plan::of(app).is_some() && self.has_current_copy(app) { self.position(app).await } else { None }
+    }
+
+    async fn execute(&self, app: &Description, since: Timestamp) {
+        record_incident(&self.host, app, Incident::ArchiveBehind { since }).await;
     }
 }
 
 impl Backups {
+    /// Of this node's replica of the volumes, if that keeps history.
+    async fn position(&self, app: &Description) -> Option<Blob> {
+        let volumes = self.volumes().ok().filter(|_| app.policy.has_volumes())?;
+        let history = timeout(LOOK, volumes.history(GroupId(app.cell.0))).await.ok()?.ok()?;
+        Some(codec::encode(&history.position))
+    }
+
     fn is_fit(&self, app: &Description) -> bool {
+        Plan::of(app).is_some_and(|plan| plan.access.wraps.contains_key(&self.host.apps.me))
+            && self.outbound.is_allowed()
+            && self.has_current_copy(app)
+    }
+
+    pub(super) fn has_current_copy(&self, app: &Description) -> bool {
         let me = self.host.apps.me;
         let copy = || Some(app.data()?.of(app.members.iter().rfind(|it| it.node == me)?.replica)?.state);
-        Plan::of(app).is_some_and(|plan| plan.access.wraps.contains_key(&me))
-            && self.outbound.is_allowed()
-            && copy().is_none_or(|state| matches!(state, DataState::Current | DataState::Full))
+        copy().is_none_or(|state| matches!(state, DataState::Current | DataState::Full))
     }
 
     /// Ends when the plan has changed, or another node has taken the backup over.
@@ -103,25 +124,46 @@ impl Backups {
     async fn back_up(&self, app: &Description, attempt: Attempt) -> Result<Made, BoxError> {
         let (_turn, plan) = (self.uploads.take(app.tenant).await, Plan::of(app).ok_or("backups are off")?);
         let writer = self.writer(app, &plan).await?;
-        let result = Box::pin(self.upload(app, &writer, attempt.is_full)).await;
-        // Also after a failure, because the target may be full of expired backups.
-        if result.as_ref().err().is_none_or(|error| matches!(error.downcast_ref(), Some(Error::Full { .. }))) {
-            match writer.prune(&Retention::new(plan.keep, window(app)), wall().0, false).await {
-                Ok(_) | Err(Error::Denied { .. }) => {}
-                Err(error) => tracing::warn!(%error, app = app.app, "cannot prune backups"),
+        match Box::pin(self.upload(app, &writer, attempt.is_full)).await {
+            Ok(mut made) => {
+                made.prune_error = self.prune(app, &plan, &writer).await;
+                Ok(made)
+            }
+            Err(error) => {
+                // The target may be full of expired backups.
+                if matches!(error.downcast_ref(), Some(Error::Full { .. })) {
+                    self.prune(app, &plan, &writer).await;
+                }
+                Err(error)
             }
         }
-        result
+    }
+
+    /// Returns why it failed, and records that as an event unless the prune before it failed too.
+    async fn prune(&self, app: &Description, plan: &Plan, writer: &Writer) -> Option<String> {
+        let retention = bocage_backup::internal::gradual(Retention::new(plan.keep, window(app)));
+        let error = match writer.prune(&retention, time::passed().0, false).await {
+            Ok(pruned) => format!("{}. {}", pruned.damaged.first()?.error, Pruned::ADVICE),
+            // A put-only key leaves pruning to the tenant.
+            Err(Error::Denied { .. }) => return None,
+            Err(error) => explain(&error.into()),
+        };
+        let error = shorten(&error);
+        if Progress::of(app, plan).last.is_none_or(|(_, made)| made.prune_error.is_none()) {
+            record_incident(&self.host, app, Incident::PruneFailed { error: error.clone() }).await;
+        }
+        Some(error)
     }
 
     async fn upload(&self, app: &Description, writer: &Writer, is_full: bool) -> Result<Made, BoxError> {
         let mut upload =
             if is_full { writer.begin_full(app.cell.0).await? } else { writer.begin(Kind::Backup, app.cell.0).await? };
-        let (mut time, state) = (wall(), self.state(app).await?);
+        let (mut taken, state) = (time::now(), self.state(app).await?);
         let secrets = sealing::open_all(&state.secrets, &self.host.apps.keys)?;
         let extras = Extras {
             secrets: secrets.into_iter().map(|(name, value)| (name, value.into())).collect(),
             domains: app.authority.iter().flat_map(|it| it.domains.keys()).cloned().collect(),
+            settings: Some(Settings::of(app)),
         };
         // The data comes first, so that it is of the same moment as the state.
         let mut span = None;
@@ -130,14 +172,14 @@ impl Backups {
         } else if !state.release.policy.volumes.is_empty() {
             self.volumes()?.keep_history(GroupId(app.cell.0), window(app)).await?;
             let (base, stream) = self.base(app, None).await?;
-            (time, span) = (Timestamp(base.until_ms), Some(base));
+            (taken, span) = (Timestamp(base.until_ms), Some(base));
             upload.add(VOLUMES, stream).await?;
         }
         upload.add(RELEASE, self.release(app, &state.release.workload).await?).await?;
         upload.add(STATE, &codec::encode(&state)[..]).await?;
         upload.add(EXTRAS, &codec::encode(&extras)[..]).await?;
-        let (entry, mut made) = (upload.commit(time.0, label(app, span)).await?, Made::default());
-        (made.id, made.time, made.position) = (entry.id.to_string(), time, span.map(|it| codec::encode(&it.to)));
+        let (entry, mut made) = (upload.commit(taken.0, label(app, span)).await?, Made::default());
+        (made.id, made.time, made.position) = (entry.id.to_string(), taken, span.map(|it| codec::encode(&it.to)));
         (made.size_bytes, made.sent_bytes) = (entry.size_bytes, entry.sent_bytes);
         Ok(made)
     }
@@ -159,11 +201,25 @@ impl Backups {
 
 fn label(app: &Description, volumes: Option<Span>) -> Vec<u8> {
     let kind = app::Kind::of_app(app).name().into();
-    codec::encode(&Label { app: app.app.clone(), kind, release: app.current, window: window(app), volumes }).to_vec()
+    let current = app.releases.iter().find(|release| release.number == app.current);
+    let label = Label {
+        app: app.app.clone(),
+        kind,
+        release: app.current,
+        window: window(app),
+        volumes,
+        order: Some((app.line, app.applied)),
+        deployed_ms: current.map(|release| release.deployed.0),
+    };
+    codec::encode(&label).to_vec()
 }
 
 fn failed(error: &str) -> Incident {
-    Incident::BackupFailed { error: error.chars().take(400).collect() }
+    Incident::BackupFailed { error: shorten(error) }
+}
+
+fn shorten(error: &str) -> String {
+    error.chars().take(ERROR_CHARS_MAX).collect()
 }
 
 fn explain(error: &BoxError) -> String {

@@ -10,6 +10,7 @@ use bocage_protocol::{
     app::{
         Record,
         backup::{Archive, Plan, Progress, Restoring},
+        internal::succeed_backup_plan,
     },
     cell::{Description, history::Incident, state::RULES_OF_HOSTING},
     codec,
@@ -28,7 +29,7 @@ use super::{
 use crate::{
     apps::Host,
     history::{health::backups::trouble, record_incident, wording::plain},
-    settings::wall,
+    time,
 };
 
 /// Attempts at a change of the backup plan that conflicts with a node's.
@@ -75,7 +76,7 @@ impl BackupStatus {
             keep_seconds: plan.keep.as_secs(),
             state: state.unwrap_or("pending").into(),
             problem,
-            next_ms: progress.due(app, &plan, wall()).0,
+            next_ms: progress.due(app, &plan, time::now()).0,
             archived_until_ms: Archive::of(app, &plan).map(|it| it.until.0),
             node_id: progress.running.map(|(node, _)| node.to_string()),
             answered: progress.newest().map(|it| it.request.0),
@@ -117,15 +118,17 @@ async fn set_backup_plan(
     Path(cell): Path<CellId>,
     body: Bytes,
 ) -> Result<(), No> {
-    let mut plan: Option<Plan> = decode("backup plan", &body)?;
-    if let Some(plan) = &mut plan {
-        if !plan.is_valid() {
-            return Err(no(Code::Invalid, "the plan's interval or retention is out of range"));
-        }
-        plan.set = wall();
+    let plan: Option<Plan> = decode("backup plan", &body)?;
+    if plan.as_ref().is_some_and(|plan| !plan.is_valid()) {
+        return Err(no(Code::Invalid, "the plan's interval or retention is out of range"));
     }
     let rewrapped = |app: &Description| rewrapped(Option::<Plan>::read(app)??, plan.as_ref()?);
-    let (app, _) = update(&host, &control, known, cell, |app| Ok(rewrapped(app).or_else(|| plan.clone()))).await?;
+    let successor = |app: &Description| {
+        let mut plan = plan.clone()?;
+        succeed_backup_plan(&mut plan, app, time::now());
+        Some(plan)
+    };
+    let (app, _) = update(&host, &control, known, cell, |app| Ok(rewrapped(app).or_else(|| successor(app)))).await?;
     if rewrapped(&app).is_none() {
         record_incident(&host, &app, Incident::BackupsSet { target: plan.map(|it| it.target) }).await;
     }
@@ -159,7 +162,7 @@ async fn request_backup(
 ) -> Said<u64> {
     let request = |app: &Description| {
         let mut plan = Plan::of(app).ok_or_else(|| no(Code::NotFound, format!("{} has no backups", app.app)))?;
-        plan.requested = wall().max(Timestamp(plan.requested.0.saturating_add(1)));
+        plan.requested = time::now().max(Timestamp(plan.requested.0.saturating_add(1)));
         if how.full {
             plan.requested_full = plan.requested;
         }

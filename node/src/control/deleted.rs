@@ -26,7 +26,7 @@ use super::{
     Control,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, describe, must_be_tenant, no, unexpected},
 };
-use crate::{history, settings::wall};
+use crate::{history, time};
 
 /// A deleted app whose nodes take longer is listed as unreachable.
 const LISTING_MAX: Duration = Duration::from_secs(8);
@@ -76,7 +76,7 @@ impl DeletedApp {
     fn new(name: String, cell: CellId, app: Option<&Description>) -> Self {
         let deletion = app.and_then(Description::deletion).unwrap_or_default();
         let until = app.and_then(Description::kept_until);
-        let erased = deletion.erased.or(until.filter(|until| *until <= wall()));
+        let erased = deletion.erased.or(until.filter(|until| *until <= time::passed()));
         let copy = |member: &Member| {
             let report = deletion.confirmations.get(&member.node).and_then(|it| it.open().ok());
             let erased_ms = report.and_then(|it| Deletion::confirmed_at(&it, cell)).map(|at| at.0);

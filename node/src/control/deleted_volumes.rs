@@ -1,7 +1,8 @@
-//! The deleted volumes of a live app.
+//! An app's deleted volumes.
 
 use axum::{
     Json, Router,
+    body::Body,
     extract::Query,
     routing::{get, post},
 };
@@ -10,11 +11,12 @@ use bocage_protocol::{
     time::Timestamp,
 };
 use serde::{Deserialize, Serialize};
+use tokio_util::io::ReaderStream;
 use utoipa::{OpenApi, ToSchema};
 
 use super::{
     Local,
-    routes::{Said, Shared},
+    routes::{No, Said, Shared},
     tunnel::App,
     volumes::{Snapshot, replica},
     warrant::Warrant,
@@ -32,12 +34,13 @@ pub struct DeletedVolume {
 }
 
 #[derive(OpenApi)]
-#[openapi(paths(deleted_volumes, undelete_volume, purge_volume))]
+#[openapi(paths(deleted_volumes, export_deleted_volume, undelete_volume, purge_volume))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/v1/cells/{cell}/nodes/{node}/volumes/deleted", get(deleted_volumes))
+        .route("/v1/cells/{cell}/nodes/{node}/volumes/deleted/export", get(export_deleted_volume))
         .route("/v1/cells/{cell}/nodes/{node}/volumes/undelete", post(undelete_volume))
         .route("/v1/cells/{cell}/nodes/{node}/volumes/purge", post(purge_volume))
 }
@@ -61,6 +64,16 @@ async fn deleted_volumes(local: Local, app: App) -> Said<Vec<DeletedVolume>> {
         kept_until_ms: (Timestamp(it.deleted_ms) + REMOVAL_GRACE).0,
     });
     Ok(Json(all.collect()))
+}
+
+/// Download the newest deleted volume of this name as a tar archive. The app may be deleted too.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/volumes/deleted/export",
+    params(("cell" = String, Path), ("node" = String, Path), ("volume" = String, Query)),
+    responses((status = 200, body = Vec<u8>)))]
+async fn export_deleted_volume(local: Local, app: App, Query(which): Query<Which>) -> Result<Body, No> {
+    let (client, group) = replica(&local, &app)?;
+    let archive = bocage_volume::internal::export_deleted(&client, group, &which.volume).await?;
+    Ok(Body::from_stream(ReaderStream::with_capacity(archive, 64 << 10)))
 }
 
 /// Replace the volume `into` with the newest deleted one of this name. Returns the snapshot of the old contents.

@@ -36,6 +36,7 @@ mod routes;
 mod containers;
 mod traffic;
 pub mod trees;
+pub(crate) mod operations;
 pub mod tunnel;
 pub mod sealed;
 pub mod volumes;

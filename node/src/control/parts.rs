@@ -10,7 +10,7 @@ use axum::{
     routing::{get, post},
 };
 use bocage_protocol::{
-    cell::history::Incident,
+    cell::{Description, history::Incident},
     codec,
     id::{CellId, ContentHash, NodeId},
     refusal::Code,
@@ -36,8 +36,10 @@ use crate::{
     backups::{
         Backups,
         format::{OBJECTS, RELEASE, STATE, VOLUMES},
+        settings::{SETTINGS, Settings},
     },
     history::record_incident,
+    runtime::BoxError,
 };
 
 /// Exports, copies and imports of buckets that a node serves at once. Further ones are refused.
@@ -69,7 +71,7 @@ pub(super) fn admit() -> Result<SemaphorePermit<'static>, No> {
     TRANSFERS.try_acquire().map_err(|_| no(Code::Full, "the node is serving too many exports: try again"))
 }
 
-/// Download the app's `state`, `volumes`, `objects`, or the `release` whose content is `root`.
+/// Download the app's `state`, `settings`, `volumes`, `objects`, or the `release` whose content is `root`.
 #[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/parts/{part}",
     params(("cell" = String, Path), ("node" = String, Path), ("part" = String, Path), ("root" = Option<String>, Query),
         ("at_ms" = Option<u64>, Query)),
@@ -87,11 +89,23 @@ async fn read_part(
     let release = app.releases.iter().find(|it| it.workload.stored().map(|it| it.0) == which.root);
     let stream = match (&part[..], release) {
         (STATE, _) => backups.state(&app).await.map(|state| Box::pin(Cursor::new(codec::encode(&state).0)) as Reader),
+        (SETTINGS, _) => Ok(Box::pin(Cursor::new(codec::encode(&Settings::of(&app)).0)) as Reader),
         (RELEASE, Some(release)) => backups.release(&app, &release.workload).await,
         (VOLUMES, _) => backups.base(&app, which.at_ms).await.map(|it| it.1),
         (OBJECTS, _) => backups.objects(&app).await,
         _ => return Err(no(Code::NotFound, "the app has no such part")),
     };
+    send(app.0, &part, place, stream)
+}
+
+/// The body holds its place among the transfers until it ends.
+pub(super) fn send(
+    app: Arc<Description>,
+    part: &str,
+    place: SemaphorePermit<'static>,
+    stream: Result<Reader, BoxError>,
+) -> Result<Body, No> {
+    let part = part.to_owned();
     let stream =
         stream.map_err(|error| no(Code::Conflict, format!("cannot read the {part} of {}: {error}", app.app)))?;
     Ok(Body::from_stream(ReaderStream::with_capacity(stream, 256 << 10).inspect_err(move |error| {

@@ -54,6 +54,9 @@ pub struct FullStatus {
     /// Names the source of a restore or import that has not finished.
     #[serde(default)]
     pub restoring: Option<String>,
+    /// Null unless a restore, undelete or import is open, and for an app with a voter before 0.4.0.
+    #[serde(default)]
+    pub operation: Option<super::operations::OperationStatus>,
     #[serde(default)]
     pub contract: crate::contracts::AppContract,
     /// Null unless the app runs containers in one instance.
@@ -173,6 +176,7 @@ impl FullStatus {
             contract: crate::contracts::AppContract::of(view.app),
             failover: view.failover(),
             backups: BackupStatus::of(view.app),
+            operation: super::operations::OperationStatus::of(view.app),
             restoring: Restoring::source_of(view.app).map(|it| it.to_string()),
         }
     }

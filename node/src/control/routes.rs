@@ -128,6 +128,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::traffic::Api::openapi(),
         super::backups::Api::openapi(),
         super::parts::Api::openapi(),
+        super::operations::Api::openapi(),
         super::reseal::Api::openapi(),
         bocage_customers::api::Api::openapi(),
     ]
@@ -164,6 +165,7 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .merge(volumes::routes())
         .merge(super::traffic::routes())
         .merge(super::parts::routes())
+        .merge(super::operations::member_routes())
         .merge(super::reseal::routes())
         .merge(super::bucket_snapshots::member_routes())
         .route_layer(middleware::from_fn_with_state(Arc::clone(control), tunnel::to_node))
@@ -260,6 +262,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
         .route(crate::customers::reports::PEER_PATH, post(super::customers::for_peer))
         .route(crate::apps::possession::PEER_PATH, post(trees::exchange_proofs))
+        .route(crate::backups::operation::PEER_PATH, post(super::operations::copy_for_peer))
         .route(evidence::PEER_PATH, get(evidence::for_peer))
         .route(crate::apps::testimony::PEER_PATH, get(super::copies::for_peer))
         .with_state(control)
@@ -590,13 +593,7 @@ async fn upload(
     if ContentHash::of(&body) != hash {
         return Err(no(Code::Invalid, "content hash mismatch: upload it again"));
     }
-    let left = doctor::disk_free_bytes(&control.folder).map(|free| free.saturating_sub(body.len() as u64));
-    if left.is_some_and(|left| left < UPLOADS_LEAVE_BYTES) {
-        return Err(no(
-            Code::Full,
-            "this node's disk is nearly full: deploy through another node, or ask its operator to free space",
-        ));
-    }
+    check_room(&control, body.len())?;
     if let Some(host) = host {
         host.trees.uploads.note_component(super::auth::claimed_signer(&headers).map(|it| it.0), hash);
         host.trees.owners.restrict_new(hash).await.map_err(|error| no(Code::DiskFailed, error.to_string()))?;
@@ -707,4 +704,16 @@ async fn metrics(hoster: Option<Managed>, State(control): State<Shared>) -> Resp
     }
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     ([(header::CONTENT_TYPE, kind)], text).into_response()
+}
+
+/// Rejects an upload that would leave the node's disk nearly full.
+pub(super) fn check_room(control: &Control, size_bytes: usize) -> Result<(), No> {
+    let left = doctor::disk_free_bytes(&control.folder).map(|free| free.saturating_sub(size_bytes as u64));
+    if left.is_some_and(|left| left < UPLOADS_LEAVE_BYTES) {
+        return Err(no(
+            Code::Full,
+            "this node's disk is nearly full: deploy through another node, or ask its operator to free space",
+        ));
+    }
+    Ok(())
 }

@@ -106,8 +106,8 @@ async fn relay(mesh: &Mesh, peer: NodeId, mut request: Request) -> Result<Respon
 /// Answers the requests that peers relay.
 pub(super) async fn serve(router: Router, mesh: &Mesh) {
     let Some(mut incoming) = mesh.acceptor(Purpose::Tunnel) else { return };
-    while let Some((_, stream)) = incoming.recv().await {
-        answer(router.clone(), with_credit(stream));
+    while let Some((peer, stream)) = incoming.recv().await {
+        answer(router.clone().layer(axum::Extension(peer)), with_credit(stream));
     }
 }
 

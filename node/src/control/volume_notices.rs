@@ -7,13 +7,16 @@ use bocage_protocol::{
     cell::{HostAction, history::Incident, state::RULES_OF_INTEGRITY},
     codec,
     id::CellId,
+    internal::operation::Operation,
 };
 use bocage_task::internal::Backoff;
 use bocage_volume::{Client, GroupId, Notice};
 use tokio::{sync::Semaphore, time::sleep};
 
 use super::warrant::Warrant;
-use crate::{apps::Host, history::record_incident, runtime::BoxError, workloads::Workloads};
+use crate::{
+    apps::Host, backups::operation::permit::Permit, history::record_incident, runtime::BoxError, workloads::Workloads,
+};
 
 const AGAIN: Duration = Duration::from_secs(2);
 /// Proofs and events that are being submitted. Every replica that sees a fault reports it.
@@ -46,7 +49,11 @@ pub(crate) async fn run(workloads: Arc<Workloads>) {
 
 async fn check_warrant(host: &Host, client: &Client, group: GroupId, warrant: &[u8]) -> Result<(), BoxError> {
     let app = host.apps.get(CellId(group.0)).await.ok_or("this node has left the app")?;
-    let order = codec::decode::<Warrant>("warrant", warrant)?.verify(&app, &host.apps.node.keyring())?;
+    let order = if let Ok(permit) = codec::decode::<Permit>("permit", warrant) {
+        Operation::of(&app).and_then(|operation| permit.order(app.cell, &operation)).ok_or("no such operation runs")?
+    } else {
+        codec::decode::<Warrant>("warrant", warrant)?.verify(&app, &host.apps.node.keyring())?
+    };
     // One replica with a hanging disk must not hold up the others.
     Ok(tokio::time::timeout(AGAIN, client.authorise(group, order)).await??)
 }

@@ -51,6 +51,15 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         }
         Incident::BackupFailed { error } => (ERROR, format!("A backup at {} failed: {}.", place(by), clause(error))),
         Incident::BackedUp { id } => (INFO, format!("Made backup {id}.")),
+        Incident::ArchiveGap { since } => (
+            WARNING,
+            format!("The archive has a gap: no time from {} to the next backup can be restored.", rfc3339(*since)),
+        ),
+        Incident::ArchiveBehind { since } => {
+            (WARNING, format!("The archive is behind: writes since {} are not backed up yet.", rfc3339(*since)))
+        }
+        Incident::OperationFailed { kind, error } => (ERROR, format!("The {kind} is incomplete: {}.", clause(error))),
+        Incident::PruneFailed { error } => (ERROR, format!("Expired backups cannot be deleted: {}.", clause(error))),
         Incident::BackupsSet { target: Some(target) } => (INFO, format!("Backups go to {target}.")),
         Incident::BackupsSet { target: None } => (WARNING, "Backups were switched off.".into()),
         Incident::VolumeImported { volume, previous } => {

@@ -25,7 +25,7 @@ use super::{
     certificates::{holders, identity, share},
     tcp::Entrance,
 };
-use crate::settings::wall;
+use crate::time;
 
 /// Attempts at a change that conflicts with other nodes' changes.
 const UPDATE_TRIES_MAX: usize = 8;
@@ -126,7 +126,7 @@ impl Public {
             Some((label, parent)) => labels.contains(label) || is_current(name, parent),
             None => self.setup.is_in_zone(name) || app.domains.contains(name),
         });
-        after.retire(&before.issued, wall());
+        after.retire(&before.issued, time::now());
         share(&mut after, &apps.keys, &holders(app));
         (after != before).then(|| after.replacing(app).action())
     }
@@ -146,7 +146,7 @@ impl Public {
             let Some(app) = self.host.apps.current(cell).await else { break };
             let mut certificates = Certificates::of(&app);
             change(&mut certificates, &app);
-            certificates.retire(&Certificates::of(&app).issued, wall());
+            certificates.retire(&Certificates::of(&app).issued, time::now());
             if certificates == Certificates::of(&app) {
                 return Ok(());
             }

@@ -115,7 +115,7 @@ fn first_use(directory: &Path, invite: ContentHash, tenant: TenantId) -> io::Res
     let mut kept = 0;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.metadata()?.modified()?.elapsed().is_ok_and(|age| age > INVITE_LIFETIME_MAX) {
+        if bocage_task::internal::agreed::age(entry.metadata()?.modified()?) > INVITE_LIFETIME_MAX {
             fs::remove_file(entry.path())?;
         } else {
             kept += 1;

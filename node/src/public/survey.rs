@@ -58,6 +58,9 @@ pub(super) enum Call {
     /// Answered with the positions of the app's addresses whose ports accept no connections on that node.
     #[n(5)]
     Closed(#[n(0)] CellId),
+    /// Asks for the ports that led to these endpoints in this app's deleted predecessor.
+    #[n(6)]
+    Inherit(#[n(0)] CellId, #[n(1)] Vec<String>),
 }
 
 /// What a node tells any member about itself and one app. None of it is secret.
@@ -216,6 +219,7 @@ impl Frontend for Public {
                 }
                 Call::OpenS3 => codec::encode(&self.open_s3_endpoint(self.host.apps.me).await?).0,
                 Call::Ports(range) => codec::encode(&self.claim(&range).await).0,
+                Call::Inherit(cell, endpoints) => codec::encode(&self.pass_ports_on(cell, &endpoints).await.ok()?).0,
                 Call::Closed(cell) => codec::encode(&self.closed_here(cell).await?).0,
                 Call::Uses(invites) => codec::encode(&self.users_of(invites).await).0,
             })

@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use bocage_task::try_blocking;
+use bocage_task::{
+    internal::agreed::{self, Reading},
+    try_blocking,
+};
 use serde::Serialize;
 use tokio::{io::AsyncReadExt, net::UnixStream, sync::mpsc, time::timeout};
 
@@ -98,6 +101,13 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
         Call::Deleted(group) => answer(stream, async { service.group(group)?.deleted().await }).await,
         Call::UndeleteVolume(group, name, into) => {
             answer_or_cancel(stream, async { service.group(group)?.undelete_volume(&name, into).await }).await
+        }
+        Call::ExportDeleted(group, volume) => {
+            export(stream, async { service.group(group)?.read_deleted(&volume).await }).await
+        }
+        Call::PeersTime { time_ms, is_majority } => {
+            agreed::confirm(Reading { time_ms, is_majority });
+            answer(stream, async { Ok(()) }).await
         }
         Call::PurgeVolume(group, name) => {
             answer(stream, async { service.group(group)?.purge_volume(name).await }).await

@@ -182,7 +182,7 @@ impl Client {
         self.download(Call::ExportLocal(group, volume.into())).await
     }
 
-    async fn download(&self, call: Call) -> Result<Export> {
+    pub(crate) async fn download(&self, call: Call) -> Result<Export> {
         self.stream(call).await.map(|((), export)| export)
     }
 
@@ -227,7 +227,7 @@ impl Client {
         self.call(Call::Empty(group, volume.into())).await
     }
 
-    async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {
+    pub(crate) async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {
         answer(&mut self.open(call).await?).await
     }
 

@@ -3,7 +3,7 @@ use std::{
     fs::{self, File},
     io,
     path::{Path, PathBuf},
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
 use rustix::time::{ClockId, clock_gettime};
@@ -16,11 +16,12 @@ pub(crate) fn boot_time() -> Duration {
 }
 
 pub(crate) fn unix_seconds() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+    unix_ms() / 1000
 }
 
+/// By this machine's clock, unless the daemon has reported that its peers contradict that.
 pub(crate) fn unix_ms() -> u64 {
-    millis(UNIX_EPOCH.elapsed().unwrap_or_default())
+    bocage_task::internal::agreed::now_ms()
 }
 
 pub(crate) fn millis(duration: Duration) -> u64 {

@@ -1,9 +1,21 @@
 //! For Bocage's own crates. These items are outside the promise of compatibility.
-use crate::Guard;
+use bocage_task::internal::agreed::Reading;
+
+use crate::{Client, Export, GroupId, Guard, Result, socket::Call};
 
 /// The groups of one tenant get one share of a node's disk and links between them.
 pub fn set_tenant(guard: &mut Guard, tenant: [u8; 32]) {
     guard.tenant = Some(tenant);
+}
+
+/// The service has no network, so it learns from its daemon whether the machine's clock is right.
+pub async fn confirm_time(client: &Client, Reading { time_ms, is_majority }: Reading) -> Result<()> {
+    client.call(Call::PeersTime { time_ms, is_majority }).await
+}
+
+/// A tar archive of the last deleted volume of this name.
+pub async fn export_deleted(client: &Client, group: GroupId, volume: &str) -> Result<Export> {
+    client.download(Call::ExportDeleted(group, volume.into())).await
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use bocage_task::{lock, try_blocking};
+use bocage_task::{internal::agreed, lock, try_blocking};
 use futures::future::join_all;
 use tokio::{net::UnixListener, runtime::Handle, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -25,7 +25,7 @@ use crate::{
     fair::Turns,
     fuse::mount,
     group::{Configured, Group, home::Home, seeding},
-    host::{free_bytes, sync_directory, unix_seconds},
+    host::{free_bytes, sync_directory},
     links::Links,
     notices::Notices,
     replica::command::Plan,
@@ -166,7 +166,8 @@ impl Shared {
     async fn expire_copies(&self) {
         loop {
             let groups = self.directory.join("groups");
-            if let Err(error) = try_blocking::<_, Error>(move || Ok(aside::expire(&groups, unix_seconds())?)).await {
+            let passed = agreed::passed_ms() / 1000;
+            if let Err(error) = try_blocking::<_, Error>(move || Ok(aside::expire(&groups, passed)?)).await {
                 tracing::warn!(%error, "cannot delete the copies of volumes that were set aside");
             }
             sleep(EXPIRE_EVERY).await;

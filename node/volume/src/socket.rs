@@ -55,6 +55,13 @@ pub(crate) enum Call {
     Deleted(GroupId),
     UndeleteVolume(GroupId, String, String),
     PurgeVolume(GroupId, String),
+    /// Answered like `Export`.
+    ExportDeleted(GroupId, String),
+    /// What the clocks of the node's peers show.
+    PeersTime {
+        time_ms: u64,
+        is_majority: bool,
+    },
 }
 
 /// A path to the socket that fits the 108 bytes of an address. It is valid while the descriptor is open.

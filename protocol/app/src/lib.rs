@@ -19,6 +19,7 @@ pub mod backup;
 pub mod contract;
 pub mod subdomains;
 pub mod ports;
+mod operation;
 
 #[cfg(test)]
 mod testing;
@@ -26,3 +27,28 @@ mod testing;
 pub use controller::{Action, Bug, Controller, RETRY, View};
 pub use kind::Kind;
 pub use record::{Record, Write};
+
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    use bocage_base::time::Timestamp;
+    use bocage_cell::cell::Description;
+
+    use crate::backup::{self, Plan};
+    pub use crate::ports::ledger::{Inherited, inherit_ports, port_holders};
+
+    /// The endpoints that need a port, in the order in which their allotter takes the ports.
+    #[must_use]
+    pub fn endpoints_without_ports(app: &Description) -> Vec<String> {
+        crate::ports::lacking_targets(app)
+    }
+    pub use crate::{
+        backup::lag::{Lag, LagWatch},
+        operation::{Copier, CopyFacts},
+    };
+
+    /// Makes `plan` the next backup plan of `app`, which continues its archive if the target is the same.
+    pub fn succeed_backup_plan(plan: &mut Plan, app: &Description, now: Timestamp) {
+        backup::succeed(plan, app, now);
+    }
+}

@@ -15,4 +15,9 @@ pub mod internal {
         successor::{InstanceBudget, Promise, Successor},
         waits::{Wait, Waits, Wanted},
     };
+
+    /// Restores, undeletes and imports.
+    pub mod operation {
+        pub use crate::cell::{operation::*, state::rules::RULES_OF_OPERATIONS};
+    }
 }

@@ -2,6 +2,7 @@
 mod deploy;
 mod redeploy;
 mod delete;
+mod undelete;
 mod kill_deploy;
 pub(super) mod kill_node;
 mod await_repair;
@@ -21,6 +22,7 @@ pub(super) const ALL: &[&dyn Operation] = &[
     &deploy::Deploy,
     &redeploy::Redeploy,
     &delete::Delete,
+    &undelete::Undelete,
     &kill_deploy::KillDeploy,
     &kill_node::KillNode,
     &await_repair::AwaitRepair,

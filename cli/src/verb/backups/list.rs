@@ -1,6 +1,6 @@
 //! `bocage backups list`.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, time::Duration};
 
 use bocage_backup::{Entry, Kind};
 use serde::Serialize;
@@ -14,6 +14,14 @@ struct Listed {
     backups: Vec<Backup>,
     damaged: Vec<String>,
     archived_until_ms: Option<u64>,
+    restorable: Vec<Range>,
+}
+
+/// Every time in it can be restored with `--at`.
+#[derive(Serialize)]
+struct Range {
+    from_ms: u64,
+    until_ms: u64,
 }
 
 #[derive(Serialize)]
@@ -61,12 +69,14 @@ impl Backup {
 }
 
 pub(super) async fn run(at: &Invocation, Opened { reader, target, .. }: Opened) -> Result<(), Failure> {
-    let (listing, changes) = tokio::try_join!(reader.list(Kind::Backup, ..), reader.times(Kind::Journal))?;
+    let (listing, journal) = (vault::backups(&reader).await?, reader.list(Kind::Journal, ..).await?);
+    let restorable = vault::restorable(&listing, &journal)?.into_iter();
     let listed = Listed {
         target,
         backups: listing.entries.iter().map(Backup::of).collect::<Result<_, _>>()?,
-        damaged: listing.damaged.iter().map(|it| it.error.to_string()).collect(),
-        archived_until_ms: changes.last().copied(),
+        damaged: listing.damaged.iter().chain(&journal.damaged).map(|it| it.error.to_string()).collect(),
+        archived_until_ms: journal.entries.last().map(|entry| entry.time_ms),
+        restorable: restorable.map(|range| Range { from_ms: *range.start(), until_ms: *range.end() }).collect(),
     };
     listed.damaged.iter().for_each(say::warning);
     at.say.result(&listed, |it| {
@@ -78,7 +88,19 @@ pub(super) async fn run(at: &Invocation, Opened { reader, target, .. }: Opened) 
         if let Some(until) = it.archived_until_ms {
             let _ = writeln!(text, "\nChanges to the volumes are archived until {}.", say::time(until));
         }
-        text
+        text + &describe(&it.restorable)
     });
     Ok(())
+}
+
+fn describe(ranges: &[Range]) -> String {
+    let mut text = String::from(if ranges.is_empty() { "" } else { "\nTimes that --at can restore:\n" });
+    for (number, range) in ranges.iter().enumerate() {
+        let _ = writeln!(text, "  {} to {}", say::time(range.from_ms), say::time(range.until_ms));
+        if let Some(next) = ranges.get(number + 1) {
+            let length = Duration::from_secs((next.from_ms - range.until_ms).div_ceil(1_000));
+            let _ = writeln!(text, "  then a gap of {}", say::duration(length));
+        }
+    }
+    text
 }

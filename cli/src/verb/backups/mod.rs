@@ -63,6 +63,7 @@ struct Recovery {
 struct Opened {
     reader: Reader,
     target: String,
+    roots: Option<bocage_protocol::codec::Blob>,
     /// If an app was named: that app, and how long its backups are kept.
     app: Option<(Owned, Duration)>,
 }
@@ -111,7 +112,7 @@ impl Which {
                 "your present key does not open these backups. To add it: bocage backups set APP {target}"
             ));
         }
-        Ok(Opened { reader, target, app })
+        Ok(Opened { reader, target, roots: location.roots, app })
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use bocage_backup::{Kind, Pruned, Retention};
+use bocage_backup::{Pruned, Retention};
 use bocage_node::settings::wall;
 use clap::Args;
 use serde_json::json;
 
-use super::{Opened, Which, list::Backup, period};
+use super::{Opened, Which, list::Backup, period, warn_of_bucket_settings};
 use crate::{
     confirm::{self, Answer},
     failure::{Exit, Failure},
@@ -41,13 +41,14 @@ impl Prune {
             Failure::new(Exit::Usage, "keep", "a target does not say how long to keep backups")
                 .next("add, for example, --keep 30d")
         })?;
-        let newest = reader.list(Kind::Backup, ..).await?.entries.last().map(vault::label).transpose()?;
+        let newest = vault::backups(&reader).await?.entries.last().map(vault::label).transpose()?;
         let window = newest.unwrap_or_default().window;
         let (retention, writer, now) = (Retention::new(keep, window), reader.writer(""), wall().0);
         if !self.yes && !self.dry_run && usual.is_none_or(|usual| keep < usual) {
             confirm_loss(writer.prune(&retention, now, true).await?.backups.len(), keep)?;
         }
         let pruned = writer.prune(&retention, now, self.dry_run).await?;
+        warn_of_bucket_settings(&reader).await;
         let backups = pruned.backups.iter().map(Backup::of).collect::<Result<Vec<_>, _>>()?;
         let verb = if self.dry_run { "Would delete" } else { "Deleted" };
         let done =

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bocage_backup::EntryId;
-use bocage_node::backups::format::VOLUMES;
+use bocage_node::internal::OperationState;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -12,12 +12,12 @@ use crate::{
     authority::Owned,
     failure::{Exit, Failure},
     invocation::Invocation,
-    restore::{self, Source, directory},
+    restore::{self, InPlace, Source, directory, operation},
     say,
     vault::{Point, When},
     verb::{
         logs::Since,
-        volumes::{self, Confirmed, Replica, Wanted},
+        volumes::{self, Confirmed},
     },
 };
 
@@ -45,6 +45,12 @@ pub(crate) struct Restore {
     /// Replace only this volume
     #[arg(long, value_name = "NAME", requires = "in_place", conflicts_with_all = ["to", "bucket"])]
     volume: Option<String>,
+    /// With --in-place: also give the app's secrets the values that they have in the backup
+    #[arg(long, requires = "in_place")]
+    with_secrets: bool,
+    /// Cancel the app's restore in place, unless it has finished
+    #[arg(long, conflicts_with_all = ["name", "at", "backup", "to", "bucket", "Placement"])]
+    cancel: bool,
     /// From a backup of `s3`: restore only this bucket, into a cell of its own
     #[arg(long, value_name = "NAME", conflicts_with_all = ["to", "in_place"])]
     bucket: Option<String>,
@@ -63,9 +69,19 @@ pub(crate) struct Restore {
 
 impl Restore {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        if self.cancel {
+            return self.cancel(at).await;
+        }
         let when = self.at.map(volumes::past).transpose()?.map(When::At).or(self.backup.map(When::Backup));
         let opened = self.which.open(at).await?;
-        let point = Point::find(opened.reader, when.unwrap_or(When::Latest)).await?;
+        let mut point = Point::find(opened.reader, when.unwrap_or(When::Latest)).await?;
+        point.roots = opened.roots;
+        let written_by = point.writing_release()?;
+        if !self.in_place
+            && let Some(mismatch) = point.newer_release().await?
+        {
+            say::warning(mismatch);
+        }
         let (backup, time_ms) = (point.backup.id.to_string(), point.time_ms);
         let source = Source::of_backup(point).await?.only_bucket(self.bucket.clone())?;
         let original = say::printable(&source.capture.release.app);
@@ -77,7 +93,7 @@ impl Restore {
         } else if self.in_place {
             // A node wrote the name in the backup, so the one that was typed comes first.
             let app = self.name.clone().or(opened.app.map(|_| self.which.of.clone())).unwrap_or(original);
-            self.replace_volumes(at, &source, app, time_ms).await?
+            self.replace_volumes(at, &source, app, time_ms, written_by).await?
         } else {
             let tenant = at.tenant_at_first_use()?;
             let live =
@@ -97,6 +113,7 @@ impl Restore {
         source: &Source,
         name: String,
         time_ms: u64,
+        written_by: u64,
     ) -> Result<(Value, String), Failure> {
         if source.capture.release.policy.volumes.is_empty() {
             return Err(Failure::new(
@@ -107,11 +124,36 @@ impl Restore {
             .next("restore it as a new app: --name APP"));
         }
         let app = Owned::find(at, &name).await?;
-        let replica = Replica::find(&app.control, app.cell, Wanted::Current).await?;
+        let restore = InPlace { app: &app, name: &name, source, time_ms, volume: self.volume.as_deref() };
+        let changed = restore.changed_secrets().await?;
+        if !changed.is_empty() && !self.with_secrets {
+            say::warning(format!(
+                "these secrets have changed since the backup: {}. A database will expect its old password.\n\
+                 To restore them too, add --with-secrets",
+                changed.join(", ")
+            ));
+        }
+        restore.other_release(written_by).await?.iter().for_each(say::warning);
         let effect = format!("replaces the data of {name} with that of {}", say::time_with_zone(time_ms));
         Confirmed { app: name.clone(), yes: self.yes }.confirm(&effect)?;
-        let replay = source.open(VOLUMES, at.say).await?;
-        let before = replica.load(replay, source.until_ms(), Some(time_ms), self.volume.as_deref()).await?;
+        let before = Box::pin(restore.run()).await?;
+        if self.with_secrets && !changed.is_empty() {
+            restore.restore_secrets().await?;
+            at.say.step(format!("restored the secrets {}", changed.join(", ")));
+        }
         Ok((json!({ "previous": before }), volumes::replaced(&name, &before)))
+    }
+
+    async fn cancel(&self, at: &Invocation) -> Result<(), Failure> {
+        let (app, name) = (Owned::find(at, &self.which.of).await?, &self.which.of);
+        let running = operation::status(&app).await?.filter(|operation| operation.state != OperationState::Done);
+        if running.is_none() {
+            return Err(Failure::new(Exit::NotFound, "not-found", format!("{name} has no unfinished restore"))
+                .next(format!("see what has happened: bocage events {name}")));
+        }
+        operation::close(&app).await?;
+        let done = format!("Cancelled. If it was about to finish, `bocage events {name}` shows that it did.");
+        at.say.done(&json!({ "app": name }), done);
+        Ok(())
     }
 }

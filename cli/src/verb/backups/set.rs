@@ -85,11 +85,12 @@ impl Set {
         if keep < every {
             say::warning(format!("{} is less than the time between backups, so few will be kept", period(keep)));
         }
-        // The probe deletes an object. Only the nodes' key must be able to write, and `install` checks that.
+        // The probe deletes an object. Only the nodes' key must be able to write, which is checked below.
         let _ = reader.writer("").probe().await;
         warn_of_bucket_settings(&reader).await;
         let mut access = Access::new(location.target, reader.writer_key(), location.roots, keep);
         access.limited = limited.map(|limited| with_credentials(&access.target, limited));
+        Location::from(for_nodes(&access)).connect()?.writer(access.key.clone(), "").probe().await?;
         install(&app, &self.app, access, every).await?;
         let others = match app.tenant.genesis.recovery.len() {
             0 => String::new(),
@@ -115,18 +116,24 @@ impl Unset {
 }
 
 /// Gives an undeleted app the backups that it had. Under another name it needs a prefix of its own.
-pub(crate) async fn resume(at: &Invocation, deleted: &Owned, old_name: &str, name: &str) {
+pub(crate) async fn resume(at: &Invocation, deleted: &Owned, app: &Owned, old_name: &str, name: &str) {
     let resumed = async {
         let Some(plan) = deleted.backup_plan().await? else { return Ok(()) };
         if name != old_name {
             let target = say::printable(&plan.target);
             return Err(Failure::new(Exit::Conflict, "exists", format!("{target} is for {old_name}")));
         }
-        let (app, mut access) = (Owned::find(at, name).await?, deleted.backup_access(name).await?);
+        let mut access = deleted.backup_access(name).await?;
         // This also checks that the repository is still the tenant's.
-        let reader = Location::from(access.clone()).open(&Keys::load(at, &[])?).await?;
-        access.key = reader.writer_key();
-        install(&app, name, access, plan.every).await
+        match Location::from(access.clone()).open(&Keys::load(at, &[])?).await {
+            Ok(reader) => access.key = reader.writer_key(),
+            // The nodes keep trying, and the app's health shows it meanwhile.
+            Err(failure) if matches!(&failure.code[..], "target-unreachable" | "backup") => {
+                say::warning(format!("the backups of {name} continue once their target answers: {}", failure.what));
+            }
+            Err(failure) => return Err(failure),
+        }
+        install(app, name, access, plan.every).await
     };
     if let Err(Failure { what, .. }) = Box::pin(resumed).await {
         say::warning(format!("{name} is not backed up ({what}). To start: bocage backups set {name} URL"));
@@ -134,9 +141,7 @@ pub(crate) async fn resume(at: &Invocation, deleted: &Owned, old_name: &str, nam
 }
 
 async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Result<(), Failure> {
-    let (target, keep, mut theirs) = (own.target.to_string(), own.keep, own.clone());
-    theirs.target = theirs.limited.take().unwrap_or(theirs.target);
-    Location::from(theirs.clone()).connect()?.writer(own.key.clone(), "").probe().await?;
+    let (target, keep, theirs) = (own.target.to_string(), own.keep, for_nodes(&own));
     let [own, theirs] = [own, theirs].map(|mut access| {
         access.roots.take_if(|roots| roots.len() > ROOTS_BYTES_MAX);
         codec::encode(&access)
@@ -147,6 +152,13 @@ async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Resul
     let [every, keep] = [every, keep].map(period);
     app.control.say.step(format!("{name} is backed up to {target} every {every}, and each backup is kept for {keep}."));
     Ok(())
+}
+
+/// With the nodes' own credentials, if they have any.
+fn for_nodes(own: &Access) -> Access {
+    let mut theirs = own.clone();
+    theirs.target = theirs.limited.take().unwrap_or(theirs.target);
+    theirs
 }
 
 async fn put(app: &Owned, plan: Option<Plan>) -> Result<(), Failure> {

@@ -13,12 +13,12 @@ use crate::{
 /// Problems that `backups verify` prints.
 const SHOWN_MAX: usize = 40;
 
-pub(super) async fn run(at: &Invocation, Opened { reader, target, app }: Opened) -> Result<(), Failure> {
+pub(super) async fn run(at: &Invocation, Opened { reader, target, app, .. }: Opened) -> Result<(), Failure> {
     let recorded = match &app {
         Some((app, _)) => app.control.full_status(app.cell).await?.backups,
         None => None,
     };
-    let (journal, backups) = (reader.list(Kind::Journal, ..).await?, reader.list(Kind::Backup, ..).await?);
+    let (journal, backups) = (reader.list(Kind::Journal, ..).await?, vault::backups(&reader).await?);
     let mut problems: Vec<_> = backups.damaged.iter().chain(&journal.damaged).map(|it| it.error.to_string()).collect();
     let entries = [&backups.entries[..], &journal.entries].concat();
     // Only the app knows that the newest entries ever existed.

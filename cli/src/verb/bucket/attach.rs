@@ -21,6 +21,9 @@ use crate::{
 };
 
 const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
+/// What an app gets with its bucket.
+pub(crate) const SECRETS: [&str; 3] = [KEY_ID, "AWS_SECRET_ACCESS_KEY", "BUCKET_PUBLIC_ENDPOINT"];
+pub(crate) const NAME_VARIABLE: &str = "BUCKET_NAME";
 
 pub(crate) fn add_variables(bucket: &Attachment, manifest: &mut Manifest) -> Result<(), Failure> {
     let endpoint = format!("http://{BUCKET_HOST}");
@@ -34,7 +37,7 @@ pub(crate) fn add_variables(bucket: &Attachment, manifest: &mut Manifest) -> Res
         ("AWS_REGION", region),
         ("AWS_DEFAULT_REGION", region),
         ("AWS_ENDPOINT_URL", &endpoint),
-        ("BUCKET_NAME", &bucket.name),
+        (NAME_VARIABLE, &bucket.name),
     ] {
         env.entry(name.into()).or_insert_with(|| value.into());
     }
@@ -67,12 +70,8 @@ pub(crate) async fn attach(account: Account<'_>, bucket: &Attachment, package: &
         Some(key) => key,
         None => storage.add_key(&bucket.name, &label, bucket.read_only, None).await?,
     };
-    let secrets = [
-        (KEY_ID, id),
-        ("AWS_SECRET_ACCESS_KEY", secret),
-        ("BUCKET_PUBLIC_ENDPOINT", storage.endpoint(Duration::ZERO).await?),
-    ];
-    package.secrets.extend(secrets.map(|(name, value)| (name.into(), value.into())));
+    let values = [id, secret, storage.endpoint(Duration::ZERO).await?];
+    package.secrets.extend(SECRETS.into_iter().zip(values).map(|(name, value)| (name.into(), value.into())));
     Ok(())
 }
 

@@ -85,7 +85,7 @@ impl Export {
         }
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let cell = crate::deleted::cell_of(&control, tenant.id(), &app).await?;
+        let cell = crate::deleted::kept_cell_of(&control, tenant.id(), &app).await?;
         let cell = match self.line {
             Some(line) => kept(&control, cell, line).await.inspect(|it| crate::sealed::expect_retained(*it))?,
             None => cell,

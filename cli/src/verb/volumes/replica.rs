@@ -29,7 +29,7 @@ const RESIZE_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) struct Replica<'a> {
     pub(super) control: &'a Control,
-    cell: CellId,
+    pub(super) cell: CellId,
     pub(super) path: String,
     pub(super) state: FullVolumes,
     /// Its node's prefix in the control API.
@@ -44,6 +44,10 @@ impl<'a> Replica<'a> {
             say::warning(format!("using the copy on node {node}, which is not in step with a quorum: it is {age}"));
         }
         Ok(Self { control, cell, path: format!("{node}/volumes"), state, node })
+    }
+
+    pub(crate) fn snapshot_by_id(&self, id: u64) -> Option<Snapshot> {
+        self.state.seen.snapshots.iter().find(|snapshot| snapshot.id == id).cloned()
     }
 
     pub(crate) const fn is_current(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Listing and reading entries with the repository's secret.
 mod stream;
 mod verify;
+pub(crate) mod plan;
 
 use std::{
     fmt,

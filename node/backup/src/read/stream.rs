@@ -14,7 +14,7 @@ use futures::{
 use tokio::io::{AsyncRead, ReadBuf};
 
 use super::{Place, Reader};
-use crate::{Entry, Error, Result, error::ALTERED, manifest::Contents, store::TRANSFERS, task::spawn};
+use crate::{Entry, Error, Result, error::ALTERED, manifest::Contents, pack::Chunk, store::TRANSFERS, task::spawn};
 
 /// Yields only authenticated bytes. After an error every read fails, so a partial stream never looks complete.
 ///
@@ -26,34 +26,44 @@ pub struct StreamReader {
 
 impl StreamReader {
     pub(super) fn new(reader: Reader, entry: Entry, contents: Arc<Contents>, chunks: Vec<(u32, u32)>) -> Self {
-        let mut chunks = chunks.into_iter().peekable();
-        let run_bytes = reader.archive.store.pack_bytes();
-        let runs = std::iter::from_fn(move || {
-            let first = chunks.next()?;
-            let mut last = contents.chunk(first);
-            let (mut run, mut plain_bytes) = (vec![last], last.plain_bytes as usize);
-            while plain_bytes < run_bytes
-                && let Some(next) = chunks.next_if(|next| {
-                    let gap = contents.chunk(*next).range().start.abs_diff(last.range().end);
-                    next.0 == first.0 && gap <= run_bytes as u64 / 8
-                })
-            {
-                last = contents.chunk(next);
-                plain_bytes += last.plain_bytes as usize;
-                run.push(last);
-            }
-            let (reader, place) = (reader.clone(), Place::of(&entry, &contents.packs[first.0 as usize]));
-            Some(spawn(async move {
+        let runs = runs(contents.clone(), chunks, reader.archive.store.pack_bytes()).map(move |(pack, run)| {
+            let (reader, place) = (reader.clone(), Place::of(&entry, &contents.packs[pack]));
+            spawn(async move {
                 let check = |plain: Option<Bytes>| plain.ok_or_else(|| Error::damaged(&place.object, ALTERED));
                 match reader.fetch(&place, run, |_, plain| plain.map(Bytes::from)).await {
                     Ok(chunks) => chunks.into_iter().map(check).collect(),
                     Err(error) => vec![Err(error)],
                 }
-            }))
+            })
         });
         let chunks = stream::iter(runs).buffered(TRANSFERS).flat_map(stream::iter).fuse().boxed();
         Self { chunks, current: Ok(Bytes::new()) }
     }
+}
+
+/// Groups a stream's chunks into runs that one request fetches, each with the index of its pack.
+pub(super) fn runs(
+    contents: Arc<Contents>,
+    chunks: Vec<(u32, u32)>,
+    run_bytes: usize,
+) -> impl Iterator<Item = (usize, Vec<Chunk>)> {
+    let mut chunks = chunks.into_iter().peekable();
+    std::iter::from_fn(move || {
+        let first = chunks.next()?;
+        let mut last = contents.chunk(first);
+        let (mut run, mut plain_bytes) = (vec![last], last.plain_bytes as usize);
+        while plain_bytes < run_bytes
+            && let Some(next) = chunks.next_if(|next| {
+                let gap = contents.chunk(*next).range().start.abs_diff(last.range().end);
+                next.0 == first.0 && gap <= run_bytes as u64 / 8
+            })
+        {
+            last = contents.chunk(next);
+            plain_bytes += last.plain_bytes as usize;
+            run.push(last);
+        }
+        Some((first.0 as usize, run))
+    })
 }
 
 impl AsyncRead for StreamReader {

@@ -6,6 +6,7 @@ mod class;
 mod transport;
 mod clock;
 mod failure;
+pub(crate) mod presigned;
 
 use std::{
     collections::BTreeMap,
@@ -67,6 +68,11 @@ pub(crate) trait Store: Send + Sync {
 
     async fn settings(&self) -> Settings {
         Settings::default()
+    }
+
+    /// A URL with which anyone can read the object for this long.
+    async fn presign(&self, name: &str, _lasts: std::time::Duration) -> Result<String> {
+        Ok(format!("{}/{name}", self.target().endpoint()))
     }
 
     /// The clock by which pins expire.

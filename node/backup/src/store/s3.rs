@@ -178,6 +178,12 @@ impl Store for S3 {
         Ok(Page { objects: objects.collect(), next: listing.next_continuation_token.filter(|token| !token.is_empty()) })
     }
 
+    async fn presign(&self, name: &str, lasts: Duration) -> Result<String> {
+        let url =
+            object_store::signer::Signer::signed_url(&self.client, http::Method::GET, &self.path(name), lasts).await;
+        url.map(Into::into).map_err(|error| Error::Target(error.to_string()))
+    }
+
     async fn delete(&self, name: &str) -> Result<()> {
         match self.retry("delete from", name, || async { self.client.delete(&self.path(name)).await }).await {
             Err(error) if error.is_missing() => Ok(()),

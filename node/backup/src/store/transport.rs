@@ -22,7 +22,7 @@ use super::{RESPONSE_BYTES_MAX, clock::ServiceClock, failure::Failure};
 /// For connecting, and for the answer to a small request.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(13);
 /// Within a transfer. It covers draining the socket's buffer.
-const STALL_TIMEOUT: Duration = Duration::from_mins(1);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]

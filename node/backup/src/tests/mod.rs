@@ -6,6 +6,7 @@ mod damage;
 mod archived;
 mod full;
 mod pruning;
+mod plans;
 mod model;
 mod golden;
 mod service;

@@ -66,7 +66,7 @@ impl Writer {
 
     /// Deletes the entries that `retention` does not keep, and then the packs that nothing needs.
     ///
-    /// `now_ms` must be the real time, because it also expires the pins of running uploads.
+    /// Entries and pins expire by the earlier of `now_ms` and the service's own clock.
     pub async fn prune(&self, retention: &Retention, now_ms: u64, dry_run: bool) -> Result<Pruned> {
         prune(&self.archive, retention, now_ms, dry_run).await
     }

@@ -165,9 +165,10 @@ impl<'a> View<'a> {
             let end =
                 self.contract.deletion.map(|at| format!(" It will be deleted at {}.", rfc3339(at))).unwrap_or_default();
             ("stopped", format!("Suspended by the billing hoster: {}.{end}", clause(&suspension.reason)))
-        } else if bocage_protocol::app::contract::unbilled_from(app).is_some_and(|from| from <= crate::settings::wall())
-        {
+        } else if bocage_protocol::app::contract::unbilled_from(app).is_some_and(|from| from <= crate::time::now()) {
             ("stopped", "Its billing terms are not signed. Run `bocage contract transfer`.".into())
+        } else if let Some(verdict) = backups::incomplete(app) {
+            verdict
         } else if Restoring::source_of(app).is_some() {
             (
                 "starting",

@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, io, net::TcpListener, ops::RangeInclusive, time::Duration};
 
 use bocage_protocol::{
+    app::internal::endpoints_without_ports,
     app::ports::{Allotter, Claim, Facts, Ledger, QUARANTINE, Request},
     cell::Description,
     codec,
@@ -16,7 +17,7 @@ use crate::{
     apps::Executor,
     durable,
     public::{Public, survey::Call},
-    settings::wall,
+    time,
 };
 
 pub(super) const FILE: &str = "tcp-ports";
@@ -37,8 +38,15 @@ impl Executor<Allotter> for Public {
         let Some(settings) = &self.setup.tcp else { return Vec::new() };
         let is_free = |port| TcpListener::bind((self.tcp_address(), port)).is_ok();
         let allot = async {
-            self.compare_claims(&settings.allot).await?;
-            self.change_ledger(|it| it.allot(settings.allot.clone(), &request, is_free)).await
+            let endpoints = endpoints_without_ports(app);
+            let inherited = self.inherited_ports(app, &endpoints).await?;
+            let mut fresh = Vec::new().into_iter();
+            if endpoints.iter().any(|endpoint| !inherited.contains_key(endpoint)) {
+                self.compare_claims(&settings.allot).await?;
+                fresh = self.change_ledger(|it| it.allot(settings.allot.clone(), &request, is_free)).await?.into_iter();
+            }
+            let port_for = |endpoint| inherited.get(endpoint).copied().or_else(|| fresh.next());
+            io::Result::Ok(endpoints.iter().map_while(port_for).collect())
         };
         allot
             .await
@@ -54,7 +62,7 @@ impl Public {
             let review = async {
                 for cell in self.compare_claims(range).await?.apps() {
                     let app = self.host.apps.current(cell).await;
-                    self.change_ledger(|it| it.review(cell, app.as_ref(), wall(), QUARANTINE)).await?;
+                    self.change_ledger(|it| it.review(cell, app.as_ref(), time::now(), QUARANTINE)).await?;
                 }
                 io::Result::Ok(())
             };
@@ -74,12 +82,17 @@ impl Public {
         claim
     }
 
-    pub(super) async fn compare_claims(&self, range: &RangeInclusive<u16>) -> io::Result<Ledger> {
+    /// The peers that are asked about their ports.
+    pub(super) async fn claimants(&self) -> io::Result<BTreeSet<NodeId>> {
         let Ok(Reply::Status(status)) = self.host.apps.ask(Command::Status).await else {
             return Err(io::Error::other("the node is overloaded"));
         };
         let is_member = |node: &NodeId| self.host.mesh.member_operator(*node).is_some();
-        let peers: BTreeSet<_> = status.peers.iter().map(|it| it.node).filter(is_member).take(CLAIMANTS_MAX).collect();
+        Ok(status.peers.iter().map(|it| it.node).filter(is_member).take(CLAIMANTS_MAX).collect())
+    }
+
+    pub(super) async fn compare_claims(&self, range: &RangeInclusive<u16>) -> io::Result<Ledger> {
+        let peers = self.claimants().await?;
         let ask = |node| async move { Some((node, self.call::<Claim>(node, &Call::Ports(range.clone())).await?)) };
         let claims = join_all(peers.into_iter().map(ask)).await;
         let mut own = self.claim(range).await;
@@ -94,14 +107,14 @@ impl Public {
     }
 
     /// A damaged file is an error, because an empty ledger would give its ports out again.
-    async fn read_ledger(&self) -> io::Result<Ledger> {
+    pub(super) async fn read_ledger(&self) -> io::Result<Ledger> {
         match tokio::fs::read(self.host.folder.join(FILE)).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Ledger::default()),
             bytes => codec::decode("the ledger of ports", &bytes?).map_err(io::Error::other),
         }
     }
 
-    async fn change_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> io::Result<T> {
+    pub(super) async fn change_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> io::Result<T> {
         let turn = self.tcp.ledger.clone().lock_owned().await;
         let before = self.read_ledger().await?;
         let (mut after, path) = (before.clone(), self.host.folder.join(FILE));

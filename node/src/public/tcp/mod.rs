@@ -1,6 +1,7 @@
 //! The edge's side of public TCP ports. See `docs/design/ports.md`.
 
 mod allotment;
+mod inheritance;
 mod listeners;
 mod edge;
 mod checkup;

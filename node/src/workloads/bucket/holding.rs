@@ -28,7 +28,7 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Buckets, peers::Request};
-use crate::{durable, settings::wall};
+use crate::{durable, time};
 
 /// Buckets for which one node holds shards. It refuses further ones.
 const HOLDINGS_MAX: usize = 4_096;
@@ -231,7 +231,7 @@ impl Buckets {
         *reviewed = Some(Instant::now());
         let Ok(review) = holding.store.review().await else { return false };
         let (known, stored) = lock(&holding.known).clone().unzip();
-        let is_orphan = stored.is_none_or(|at| at + SILENCE_MAX < wall());
+        let is_orphan = stored.is_none_or(|at| at + SILENCE_MAX < time::passed());
         let mut members: BTreeSet<_> = known.iter().flat_map(|it| it.members.clone()).chain(also).collect();
         if is_orphan && let Some(app) = self.host.apps.current(cell).await {
             members.extend(app.voters().take(ASKED_MAX / 2));
@@ -289,11 +289,11 @@ impl Buckets {
     /// Stores it when it has changed, and otherwise daily.
     async fn remember(&self, cell: CellId, holding: &Holding, standing: Standing) {
         let is_fresh =
-            |(known, at): &(Standing, Timestamp)| *known == standing && wall() < *at + Duration::from_hours(24);
+            |(known, at): &(Standing, Timestamp)| *known == standing && time::now() < *at + Duration::from_hours(24);
         if lock(&holding.known).as_ref().is_some_and(is_fresh) {
             return;
         }
-        let (known, path) = ((standing, wall()), self.shards_path(cell).join("standing"));
+        let (known, path) = ((standing, time::now()), self.shards_path(cell).join("standing"));
         let bytes = codec::encode(&known);
         *lock(&holding.known) = Some(known);
         if let Err(error) = blocking(move || durable::write(&path, &bytes[..])).await {

@@ -4,9 +4,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use bocage_protocol::{
+    app::backup::Restoring,
     cell::{Description, billing::Account, history::Incident},
     codec::Blob,
     id::{CellId, InstanceId, NodeId},
+    internal::operation::Operation,
     io::Start,
 };
 use bocage_s3::{Credential, Endpoint, Filling, Gateway, Limits, Rights, error};
@@ -127,9 +129,16 @@ impl Instance {
         self.endpoint.clone().serve_restricted(self.rights.clone(), request, bucket).await
     }
 
-    /// A suspended bucket can only be read, and only with a key.
+    /// A suspended bucket can only be read, and only with a key. One that is being restored serves nothing.
     pub(super) fn check_standing(&self, is_signed_read: bool) -> bocage_s3::Result<()> {
         let app = self.buckets.upgrade().and_then(|buckets| buckets.app(self.id.cell));
+        if app.as_deref().and_then(Operation::of).is_some_and(|operation| operation.is_incomplete()) {
+            return Err(error::custom(
+                http::StatusCode::SERVICE_UNAVAILABLE,
+                "ServiceUnavailable",
+                "The bucket is being restored, and its objects are incomplete.",
+            ));
+        }
         if !is_signed_read && app.is_some_and(|app| app.account().is_some_and(Account::is_suspended)) {
             return Err(error::custom(
                 http::StatusCode::FORBIDDEN,
@@ -142,7 +151,9 @@ impl Instance {
 
     pub(super) fn follow(&self, app: &Description) {
         let is_over_budget = app.account().is_some_and(Account::is_over_budget);
-        self.gateway.set_limits(Limits { bytes: size_limit(app), is_over_budget, ..Limits::default() });
+        // A bucket may hold more than a limit that was lowered later, and all of it must come back.
+        let bytes = size_limit(app).filter(|_| Restoring::source_of(app).is_none());
+        self.gateway.set_limits(Limits { bytes, is_over_budget, ..Limits::default() });
     }
 
     pub(super) fn delegates_to(&self, node: NodeId) -> bool {

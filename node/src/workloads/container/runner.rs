@@ -64,6 +64,7 @@ pub async fn serve(
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), BoxError> {
     let Some(mounter) = mounter(&config)? else { return Ok(bocage_container::serve(config, None, shutdown).await?) };
+    bocage_task::internal::agreed::await_peers();
     let service = Service::open(config.dir.join("volumes"))?;
     service.serve_runner(&config.dir)?;
     let result = serve_pods(config, mounter, linger, shutdown).await;

@@ -225,6 +225,15 @@ impl Group {
         Ok((view, tree))
     }
 
+    /// The last deleted volume of this name. It needs no quorum.
+    pub(crate) async fn read_deleted(&self, name: &str) -> Result<(View, u64)> {
+        let view = self.call(Driver::local_view).await?;
+        let trashed = view.control.trashed().iter().rfind(|trashed| trashed.name == name);
+        let tree =
+            trashed.ok_or_else(|| Error::NotFound(format!("there is no deleted volume named {name:?}")))?.volume.tree;
+        Ok((view, tree))
+    }
+
     /// Returns when this node is the writer and has its first lease.
     pub(crate) async fn attach(&self, epoch: Epoch) -> Result<(Session, Volumes)> {
         let (reply, attached) = oneshot::channel();

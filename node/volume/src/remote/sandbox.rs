@@ -54,6 +54,7 @@ impl Sandbox {
 
     /// Runs the service until `shutdown`. It fails if its directory is deleted, which only a restart can mend.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) -> Result<()> {
+        bocage_task::internal::agreed::await_peers();
         let service = Service::open("/")?;
         service.serve_runners(self.listener)?;
         let deleted = async {

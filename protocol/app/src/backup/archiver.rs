@@ -29,7 +29,7 @@ pub struct Archive {
     #[n(1)]
     node: NodeId,
     #[n(2)]
-    position: Blob,
+    pub(super) position: Blob,
     /// The repository has every write from before this time.
     #[n(3)]
     pub until: Timestamp,
@@ -68,11 +68,21 @@ impl Archive {
     #[must_use]
     pub fn of(app: &Description, plan: &Plan) -> Option<Self> {
         let (attempt, made) = Progress::of(app, plan).last.filter(|_| !window(app).is_zero())?;
-        let continues = |it: &Self| it.plan == plan.set && it.broken_after.as_ref().is_none_or(|id| *id == made.id);
-        Self::read(app).filter(continues).or_else(|| {
+        let continues = |it: &Self| it.is_within(plan) && it.broken_after.as_ref().is_none_or(|id| *id == made.id);
+        let recorded = Self::read(app).filter(continues);
+        recorded.map(|archive| Self { plan: plan.set, ..archive }).or_else(|| {
             let (plan, node, position) = (plan.set, attempt.node, made.position?);
             Some(Self { plan, node, position, until: made.time, error: None, broken_after: None })
         })
+    }
+
+    /// The plan under which the chain was last recorded, if that is `plan` or one that it continues.
+    pub(super) fn plan_within(app: &Description, plan: &Plan) -> Option<Timestamp> {
+        Self::read(app).filter(|archive| archive.is_within(plan)).map(|archive| archive.plan)
+    }
+
+    fn is_within(&self, plan: &Plan) -> bool {
+        self.plan == plan.set || Some(self.plan) == plan.follows
     }
 
     #[must_use]

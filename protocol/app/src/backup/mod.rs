@@ -5,6 +5,7 @@
 
 mod scheduler;
 mod archiver;
+pub(crate) mod lag;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +16,7 @@ use bocage_base::{
     id::{ContentHash, NodeId},
     time::Timestamp,
 };
-use bocage_cell::{cell::Description, manifest::RESTORE_WINDOW_VARIABLE};
+use bocage_cell::{cell::Description, internal::operation::Operation, manifest::RESTORE_WINDOW_VARIABLE};
 use minicbor::{Decode, Encode};
 
 pub use self::{
@@ -59,6 +60,9 @@ pub struct Plan {
     /// The last request for one that reuses nothing.
     #[n(7)]
     pub requested_full: Timestamp,
+    /// The `set` of an earlier plan for the same target, whose archive this one continues.
+    #[n(8)]
+    follows: Option<Timestamp>,
 }
 
 record!(Option<Plan>, "backup-plan/1", cbor);
@@ -120,6 +124,9 @@ pub struct Made {
     /// In the log of the app's volumes, if it has any.
     #[n(4)]
     pub position: Option<Blob>,
+    /// Why the expired backups could not be deleted afterwards.
+    #[n(5)]
+    pub prune_error: Option<String>,
 }
 
 /// Marks a new app until all its data has arrived, and names the source of that.
@@ -136,7 +143,10 @@ impl Restoring {
     /// A later deploy accepts the app as it is.
     #[must_use]
     pub fn source_of(app: &Description) -> Option<ContentHash> {
-        Self::read(app)?.source.filter(|_| app.current == 1)
+        match Operation::of(app).filter(|operation| operation.is_new) {
+            Some(operation) => operation.is_incomplete().then_some(operation.source),
+            None => Self::read(app)?.source.filter(|_| app.current == 1),
+        }
     }
 }
 
@@ -144,7 +154,7 @@ impl Plan {
     #[must_use]
     pub const fn new(target: String, every: Duration, keep: Duration, access: SealedKey, own: Blob) -> Self {
         let never = Timestamp(0);
-        Self { target, every, keep, access, own, set: never, requested: never, requested_full: never }
+        Self { target, every, keep, access, own, set: never, requested: never, requested_full: never, follows: None }
     }
 
     /// A deleted app has none.
@@ -157,6 +167,14 @@ impl Plan {
     pub fn is_valid(&self) -> bool {
         (EVERY_MIN..=PERIOD_MAX).contains(&self.every) && self.keep <= PERIOD_MAX
     }
+}
+
+/// New credentials or a new schedule for the same target continue its archive.
+pub(crate) fn succeed(plan: &mut Plan, app: &Description, now: Timestamp) {
+    let before = Option::<Plan>::read(app).flatten();
+    plan.set = before.as_ref().map_or(now, |before| now.max(before.set + Duration::from_millis(1)));
+    plan.follows =
+        before.filter(|before| before.target == plan.target).and_then(|before| Archive::plan_within(app, &before));
 }
 
 impl Progress {

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::{
     Action, Controller,
-    testing::{Case, World, at},
+    testing::{Case, World, at, wait},
 };
 
 const DAY: u64 = 86_400;
@@ -160,4 +160,54 @@ fn the_window_is_the_manifests_or_else_a_day_with_backups() {
         change(&mut world);
         assert_eq!(window(&world.app).as_secs(), expected, "{name}");
     }
+}
+
+#[test]
+fn a_new_plan_continues_the_chain_only_at_the_same_target() {
+    for (target, plans, expected) in [("s3://a", 1, "b"), ("s3://a", 2, "b"), ("s3://other", 1, "c")] {
+        let mut world = world();
+        world.back_up(Ok("a"));
+        world.ship(Shipped::Through { position: "b".into(), until: at(25) });
+        for _ in 0..plans {
+            let mut plan = Plan { target: target.into(), ..world.plan() };
+            succeed(&mut plan, &world.app, at(0));
+            assert!(plan.set > world.plan().set, "a clock that is behind still makes a new plan");
+            world.put(&Some(plan));
+        }
+        world.back_up(Ok("c"));
+        assert_eq!(world.ship(Shipped::Gone).1, expected.into(), "{target}, {plans}");
+    }
+}
+
+#[test]
+fn writes_that_wait_five_minutes_are_reported_once_until_the_archive_catches_up() {
+    use super::lag::{Lag, LagWatch};
+    let (mut world, mut watch) = (world(), LagWatch::default());
+    world.back_up(Ok("a"));
+    world.second = 3_600;
+    assert_eq!(world.settle(&mut watch, &Some("a".into())), wait(10), "an idle app is not behind");
+
+    let ahead = Some("z".into());
+    assert_eq!(world.next(&mut watch, &ahead), Some((3_900, at(3_600))));
+    assert_eq!(Lag::since(&world.app), Some(at(3_600)));
+    assert_eq!(world.settle(&mut watch, &ahead), wait(10));
+    assert_eq!(world.settle(&mut LagWatch::default(), &None), wait(10), "a stale replica changes nothing");
+
+    for (position, until, expected) in [("b", 3_700, Some(at(3_700))), ("c", 3_890, None)] {
+        world.ship(Shipped::Through { position: position.into(), until: at(until) });
+        world.settle(&mut watch, &ahead);
+        assert_eq!(Lag::since(&world.app), expected);
+    }
+}
+
+#[test]
+fn an_archive_that_keeps_up_with_steady_writes_is_never_behind() {
+    let (mut world, mut watch) = (world(), super::lag::LagWatch::default());
+    world.back_up(Ok("a"));
+    for round in 0..60 {
+        assert_eq!(world.settle(&mut watch, &Some("z".into())), wait(10));
+        assert_eq!(super::lag::Lag::since(&world.app), None);
+        world.ship(Shipped::Through { position: vec![round].into(), until: at(world.second) });
+    }
+    assert!(world.second > 600);
 }

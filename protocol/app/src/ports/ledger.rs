@@ -43,6 +43,45 @@ struct Entry {
     /// The app cannot return, and its cell will stop answering.
     #[n(4)]
     is_erased: bool,
+    /// The endpoint that the port led to in the deleted app from which this one has it.
+    #[n(5)]
+    inherited_for: Option<String>,
+}
+
+/// Ports by the endpoint that they lead to.
+pub type Inherited = BTreeMap<String, u16>;
+
+/// The tenant's apps that have ports in the ledger.
+#[must_use]
+pub fn port_holders(ledger: &Ledger, tenant: TenantId) -> BTreeSet<CellId> {
+    ledger.entries.values().filter(|entry| entry.tenant == tenant).map(|entry| entry.cell).collect()
+}
+
+/// Moves to `heir` the ports of those `others` that are deleted and had its name, for these `endpoints`. All
+/// descriptions are linearizable reads. It returns the same ports when it is repeated.
+pub fn inherit_ports(
+    ledger: &mut Ledger,
+    heir: &Description,
+    others: &[Description],
+    endpoints: &[String],
+) -> Inherited {
+    let is_predecessor =
+        |app: &&Description| app.removed.is_some() && (app.tenant, &app.app) == (heir.tenant, &heir.app);
+    let mut predecessors: Vec<_> = others.iter().filter(is_predecessor).filter(|_| heir.removed.is_none()).collect();
+    predecessors.sort_by_key(|app| std::cmp::Reverse(app.removed));
+    let mut inherited = Inherited::new();
+    for target in endpoints {
+        let is_its = |entry: &Entry| entry.cell == heir.cell && entry.inherited_for.as_ref() == Some(target);
+        let earlier = ledger.entries.iter().find(|(_, entry)| is_its(entry)).map(|(port, _)| *port);
+        let is_held_by = |port: &u16, cell| ledger.entries.get(port).is_some_and(|entry| entry.cell == cell);
+        let offered = |app: &&Description| Ports::of(app).find(target).filter(|port| is_held_by(port, app.cell));
+        let Some(port) = earlier.or_else(|| predecessors.iter().find_map(offered)) else { continue };
+        let (cell, tenant, inherited_for) = (heir.cell, heir.tenant, Some(target.clone()));
+        let entry = Entry { cell, tenant, version: version(heir), released: None, is_erased: false, inherited_for };
+        ledger.entries.insert(port, entry);
+        inherited.insert(target.clone(), port);
+    }
+    inherited
 }
 
 /// What a node tells its peers, to reveal overlapping ranges and lost ledgers.
@@ -64,12 +103,15 @@ impl Ledger {
         let share = (range.len() / TENANT_SHARE).max(TCP_PORTS_MAX);
         let left = share.saturating_sub(self.entries.values().filter(|it| it.tenant == tenant).count());
         let usable = range.filter(|port| !held.contains(port) && !self.contested.contains_key(port));
-        let earlier = usable.clone().filter(|port| self.entries.get(port).is_some_and(|it| it.cell == cell));
+        let earlier = usable
+            .clone()
+            .filter(|port| self.entries.get(port).is_some_and(|it| it.cell == cell && it.inherited_for.is_none()));
         let fresh = usable.filter(|port| !self.entries.contains_key(port) && is_free(*port));
         let ports: Vec<_> = earlier.chain(fresh.take(left)).take(count).collect();
         for port in &ports {
             let version = self.entries.get(port).map_or(version, |it| it.version.max(version));
-            self.entries.insert(*port, Entry { cell, tenant, version, released: None, is_erased: false });
+            self.entries
+                .insert(*port, Entry { cell, tenant, version, released: None, is_erased: false, inherited_for: None });
         }
         ports
     }

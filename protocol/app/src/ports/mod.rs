@@ -3,7 +3,7 @@
 //! One of the app's nodes takes a port from its own range, persists that in its [`Ledger`], and then commits it to the
 //! app's cell. Ranges are disjoint, so no agreement between cells is needed.
 
-mod ledger;
+pub(crate) mod ledger;
 #[cfg(test)]
 mod tests;
 
@@ -144,6 +144,11 @@ impl Allotter {
 fn turn(view: &View<'_>) -> u32 {
     let before = view.app.members.iter().take_while(|it| it.node != view.me);
     1 + before.map(|it| u32::from(Some(it.node) != view.app.leader)).sum::<u32>()
+}
+
+/// The endpoints that need a port, in the order in which [`Allotter`] takes the ports for them.
+pub(crate) fn lacking_targets(app: &Description) -> Vec<String> {
+    Ports::of(app).follow(&Facts::of(app), app.time).into_iter().map(|held| held.target).collect()
 }
 
 fn version(app: &Description) -> u64 {

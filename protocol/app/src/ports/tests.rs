@@ -138,3 +138,27 @@ fn ports_that_a_peer_claims_or_another_program_has_are_skipped() {
     ledger.observe(OWN, peer, &Claim { range: None, used: ledger.used().collect() });
     assert_eq!((ledger.rivals().len(), ledger.available(OWN)), (0, 9));
 }
+
+#[test]
+fn only_a_deleted_app_of_the_same_tenant_and_name_passes_its_ports_on() {
+    type Change = fn(&mut Description);
+    let cases: [(&str, Change, Option<u16>); _] = [
+        ("deleted", |_| {}, Some(FIRST + 1)),
+        ("still live", |old| old.removed = None, None),
+        ("another name", |old| old.app = "other".into(), None),
+        ("another tenant", |old| old.tenant = TenantId::of(b"other"), None),
+    ];
+    for (case, change, expected) in cases {
+        let (mut old, mut ledger) = (World::new(), Ledger::default());
+        run(&mut old, &mut ledger, "mqtt ssh");
+        let heir = Description { cell: CellId::of(b"heir"), hosting: None, ..old.app.clone() };
+        old.app.removed = Some(at(1));
+        change(&mut old.app);
+        for _ in 0..2 {
+            let inherited =
+                ledger::inherit_ports(&mut ledger, &heir, &[old.app.clone()], &["ssh".into(), "new".into()]);
+            assert_eq!(Vec::from_iter(inherited), Vec::from_iter(expected.map(|port| ("ssh".into(), port))), "{case}");
+        }
+        assert_eq!(ledger.used().any(|used| used == (FIRST + 1, heir.cell)), expected.is_some(), "{case}");
+    }
+}

@@ -14,6 +14,7 @@ mod hosting;
 mod objection;
 pub(crate) mod successor;
 pub(crate) mod waits;
+pub(crate) mod operation;
 mod scaling;
 mod authority;
 mod token;

@@ -26,7 +26,7 @@ type Domain = u64;
 pub struct Domains {
     #[n(0)]
     operator: u64,
-    /// Sites with the same name and jurisdiction are one site, whoever operates them.
+    /// Sites with the same name and jurisdiction are one site, also under different operators.
     #[n(1)]
     site: u64,
 }

@@ -44,7 +44,7 @@ fn a_busy_database_outlives_its_mesh_and_returns_to_the_second_before_a_mistake(
 
     let load = Process(mesh.shell("exec bocage exec shop -- pgbench -n -c2 -R30 -T3600").spawn().unwrap());
     within(PATIENCE, "the load commits", || mesh.sql("shop", IS_BALANCED) == "t");
-    assert!(mesh.vault("bocage backups set shop s3://vault/shop 2>&1").contains("Keep a copy away from this machine"));
+    assert!(mesh.vault("bocage backups set shop s3://vault/shop 2>&1").contains("keep a recovery kit away from this"));
     mesh.await_output("bocage volumes list shop", "can be restored to any second");
     // The last order is from the second before `time`, and the table goes within the second after it.
     let mistake = "psql -qAt -c 'insert into orders values (2)' \

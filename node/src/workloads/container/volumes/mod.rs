@@ -12,14 +12,17 @@ use bocage_protocol::{
     id::{CellId, NodeId, TenantId},
     time::Timestamp,
 };
-use bocage_task::blocking;
+use bocage_task::{
+    blocking,
+    internal::{Interval, agreed},
+};
 use bocage_volume::{Client, Desired, GroupId, Node, Status};
 use bocage_workload::{Mount, MountSource};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::images;
-use crate::{apps::Host, durable, runtime::BoxError, settings::wall};
+use crate::{apps::Host, durable, runtime::BoxError, time};
 
 const AGAIN: Duration = Duration::from_secs(2);
 /// A new writer waits this much longer than a clean stop of a reachable predecessor may take, and then fences it.
@@ -57,7 +60,19 @@ impl Volumes {
                 Some(AGAIN)
             })
         });
-        tokio::join!(follow, self.dial(), self.accept(), self.keep_links());
+        tokio::join!(follow, self.dial(), self.accept(), self.keep_links(), self.share_time());
+    }
+
+    /// Repeated, because the service may have restarted. One of an earlier release rejects the call.
+    async fn share_time(&self) {
+        let round = || async {
+            if let Some(reading) = agreed::reading()
+                && let Err(error) = bocage_volume::internal::confirm_time(&self.client, reading).await
+            {
+                tracing::trace!(%error, "cannot tell the volume service the time");
+            }
+        };
+        Interval::every(AGAIN).run(round).await;
     }
 
     async fn recorded(&self, cell: CellId) -> Option<Record> {
@@ -161,13 +176,13 @@ impl Volumes {
             _ => return Ok(Some(AGAIN * 5)),
         };
         // The group removes neither a copy from before a recovery, nor one on a failed disk.
-        let away_for = wall().since(record.left.unwrap_or(wall()));
+        let away_for = record.left.map_or(Duration::ZERO, |left| time::passed().since(left));
         if away_for > REMOVAL_GRACE {
             return self.destroy(cell).await;
         }
         let desired = self.desired(&app, &record);
         if record.left.is_none() {
-            self.record(cell, &Record { left: Some(wall()), left_in: app.volume_epoch(), ..record }).await?;
+            self.record(cell, &Record { left: Some(time::now()), left_in: app.volume_epoch(), ..record }).await?;
         }
         if is_same_epoch && let Err(error) = self.configure_replica(&app, desired, true).await {
             tracing::debug!(%cell, %error, "cannot tell a replica that it has been replaced");

@@ -186,6 +186,31 @@ pub enum Incident {
         #[n(0)]
         id: String,
     },
+    /// The times from `since` until the next backup cannot be restored.
+    #[n(60)]
+    ArchiveGap {
+        #[n(0)]
+        since: Timestamp,
+    },
+    /// Writes from `since` on have waited too long for their upload.
+    #[n(61)]
+    ArchiveBehind {
+        #[n(0)]
+        since: Timestamp,
+    },
+    /// `kind` is `restore`, `undelete` or `import`.
+    #[n(63)]
+    OperationFailed {
+        #[n(0)]
+        kind: String,
+        #[n(1)]
+        error: String,
+    },
+    #[n(62)]
+    PruneFailed {
+        #[n(0)]
+        error: String,
+    },
     /// `None` switches them off.
     #[n(14)]
     BackupsSet {
@@ -265,6 +290,10 @@ impl Incident {
             Self::Resized { .. } => "resized",
             Self::BackupFailed { .. } => "backup_failed",
             Self::BackedUp { .. } => "backed_up",
+            Self::OperationFailed { .. } => "operation_failed",
+            Self::ArchiveGap { .. } => "archive_gap",
+            Self::ArchiveBehind { .. } => "archive_behind",
+            Self::PruneFailed { .. } => "prune_failed",
             Self::BackupsSet { .. } => "backups_set",
             Self::Restored { .. } | Self::RestoredTo { .. } => "restored",
             Self::VolumeImported { .. } | Self::AppImported => "imported",

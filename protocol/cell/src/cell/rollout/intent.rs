@@ -43,6 +43,9 @@ pub struct Intent {
     /// Of a first release, from rules 27 on: the app stops unless its tenant goes on to name a billing hoster.
     #[cbor(n(8), default)]
     pub needs_hoster: bool,
+    /// Of a first release, from rules 30 on: the app is staged for an operation that copies this source.
+    #[n(9)]
+    pub awaits_data: Option<ContentHash>,
 }
 
 /// A `TenantCommand` with its intent.

@@ -4,6 +4,7 @@ use bocage_base::{id::NodeId, refusal::Code, time::Timestamp};
 use bocage_membership::identity::Signed;
 
 use super::{Effects, Keys, REMOVAL_GRACE, RULES_OF_DELETION, Refusal, Sessions, State, no};
+use crate::cell::operation::Operation;
 use crate::cell::{HostReport, Outcome, Secrets, TenantCommand, deletion::Deletion, rollout::Intent};
 
 /// The encoding of a member's confirmation of erasure.
@@ -12,7 +13,8 @@ const CONFIRMATION_BYTES_MAX: usize = 128;
 impl State {
     pub(super) fn remove(&mut self, signed: &Signed<TenantCommand>) -> Result<Effects, Refusal> {
         self.delete()?;
-        if self.purges(signed) {
+        // Part of a copy must not be what a later undelete brings back.
+        if self.purges(signed) || self.operation.as_deref().is_some_and(Operation::is_incomplete) {
             self.erase();
         }
         Ok(Effects::head(Outcome::Done))
@@ -27,6 +29,7 @@ impl State {
         }
         self.removed.get_or_insert(self.time);
         self.leases.end_all();
+        self.abort_operation("the app was deleted");
         Ok(())
     }
 
@@ -58,13 +61,13 @@ impl State {
     }
 
     /// Leaves what evidence and the last bill need, and the hashes by which members find the releases' files.
-    fn erase(&mut self) {
+    pub(super) fn erase(&mut self) {
         if self.is_erased() {
             return;
         }
         self.deletion.get_or_insert_default().erased = Some(self.time);
         (self.keys, self.secrets, self.data_sessions) = (Keys::default(), Secrets::default(), Sessions::default());
-        (self.responses, self.rollouts) = (None, None);
+        (self.responses, self.rollouts, self.operation) = (None, None, None);
         (self.policy.cron, self.policy.webhook) = (Vec::new(), None);
         self.releases.erase_settings();
         self.erase_events();

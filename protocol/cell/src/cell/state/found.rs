@@ -110,6 +110,7 @@ impl State {
             data: None,
             bucket_retention: None,
             shards: None,
+            operation: None,
             deletion: None,
             contract: None,
             guard: None,

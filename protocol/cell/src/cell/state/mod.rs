@@ -8,7 +8,7 @@
 //! instances do (`tenant`, `release`, `secrets`, `keys`), exactly once (`sessions`), how a cell mends itself (`members`, `leases`, and
 //! `drain`: what a draining node's word is worth), the copies that stand away (`copies`), how a line ends and the next begins
 //! (`recovery`), and who may be given a vote or lease (`place`).
-mod rules;
+pub(crate) mod rules;
 mod found;
 mod tenant;
 mod data;
@@ -27,6 +27,7 @@ mod shards;
 mod index_rows;
 mod object_lock;
 mod deletion;
+mod operation;
 mod volumes;
 mod data_reports;
 mod objections;
@@ -220,6 +221,9 @@ pub struct State {
     /// `None` until a bucket first has holders of shards.
     #[n(38)]
     shards: Option<Box<super::shards::Shards>>,
+    /// `None` before rules 30, and unless a restore, undelete or import is open.
+    #[n(39)]
+    operation: Option<Box<super::operation::Operation>>,
 }
 
 /// What applying an entry did.

@@ -23,7 +23,10 @@ use bocage_scheduling::placement::Policy;
 /// 27: holds, refusals, termination, trial quotas, a change of billing hoster and notice of new operators.
 /// 28: checkpoints, proofs of faults, token roles, and object lock and billed sizes that do not trust the gateway.
 /// 29: format 2 of a bucket's index, holders of its shards, events for its retention, and no token changes `restore.window`.
-pub const RULES_MAX: u32 = 29;
+/// 30: operations, which finish a restore, undelete or import without the CLI.
+pub const RULES_MAX: u32 = 30;
+/// From these rules on the cell keeps an operation.
+pub const RULES_OF_OPERATIONS: u32 = 30;
 /// From these rules on a bucket can have encrypted objects, a policy that denies, a website, an index on disk, and shards.
 pub const RULES_OF_INDEX_2: u32 = 29;
 /// From these rules on the cell protects itself against one lying operator.

@@ -16,7 +16,11 @@ impl State {
         let heir = self.heir(lineage)?;
         self.tenant_key = heir.key();
         self.tenant_lineage = Some(lineage.clone());
-        let Some(authority) = &mut self.authority else { return Ok(Effects::quiet(Outcome::Done)) };
+        // A thief may have ordered a restore with the old key.
+        self.abort_operation("the tenant's key changed");
+        let Some(authority) = &mut self.authority else {
+            return Ok(Effects { outcome: Outcome::Done, head_changed: self.operation.is_some() });
+        };
         // A thief may have created tokens with the old key.
         authority.delegates.clear();
         Ok(Effects::head(Outcome::Done))

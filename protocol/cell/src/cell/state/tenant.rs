@@ -57,9 +57,15 @@ impl State {
         if let Some(result) = self.change_bucket_retention(signed.key(), &action) {
             return result;
         }
+        if let Some(result) = self.take_order(index, &action) {
+            return result;
+        }
+        self.check_operation(&action)?;
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
-        match action {
+        let is_rollback = matches!(action, TenantAction::Rollback { .. });
+        let accepts_data = is_rollback || matches!(action, TenantAction::Release(_) | TenantAction::Scale { .. });
+        let effects = match action {
             TenantAction::Release(mut release) => {
                 if signed.key() != self.tenant_key {
                     self.keep_retention(&mut release.policy);
@@ -68,23 +74,34 @@ impl State {
             }
             TenantAction::Authority(action) => self.change_authority(*action),
             TenantAction::Rollback { to } => self.roll_out_release(signed, |it| it.roll_back(signed, to)),
-            TenantAction::Scale { min, max } => {
-                release::check_scale(min, max)?;
-                if max > 1 && self.policy.has_volumes() {
-                    return Err(no(Code::Invalid, "an app with volumes runs one instance: use a maximum of 0 or 1"));
-                }
-                self.policy.scale.min = min;
-                self.policy.scale.max = max;
-                self.keep_scale();
-                Ok(Effects::head(Outcome::Done))
-            }
+            TenantAction::Scale { min, max } => self.set_scale(min, max).map(|()| Effects::head(Outcome::Done)),
             TenantAction::Write(writes) => match VolumeRecovery::of(&writes).filter(|_| self.keeps_data()) {
                 Some(recovery) => self.recover_volumes(&recovery),
                 None => self.write(index, &writes).map(Effects::quiet),
             },
             TenantAction::Secrets(secrets) => self.roll_out_secrets(signed, secrets),
             TenantAction::Remove => self.remove(signed),
+        }?;
+        if accepts_data {
+            self.supersede_operation(is_rollback);
         }
+        Ok(effects)
+    }
+
+    pub(super) fn check_scale(&self, min: u32, max: u32) -> Result<(), Refusal> {
+        release::check_scale(min, max)?;
+        if max > 1 && self.policy.has_volumes() {
+            return Err(no(Code::Invalid, "an app with volumes runs one instance: use a maximum of 0 or 1"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_scale(&mut self, min: u32, max: u32) -> Result<(), Refusal> {
+        self.check_scale(min, max)?;
+        self.policy.scale.min = min;
+        self.policy.scale.max = max;
+        self.keep_scale();
+        Ok(())
     }
 
     /// Makes a release current. What it changes of placement is only recorded here; repair brings it about.

@@ -48,6 +48,9 @@ impl State {
         if intent.awaits_secrets {
             rollout.phase = Phase::Staged;
         }
+        if let Some(source) = intent.awaits_data {
+            self.stage_operation(source);
+        }
         if intent.imports {
             self.record_incident(&Incident::AppImported);
         }

@@ -18,6 +18,10 @@ use crate::cell::{
     shards::{Appointment, Shards},
     state::{Effects, RULES_OF_CONTRACTS, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
+use crate::cell::{
+    operation::{Operation, Report},
+    state::rules::RULES_OF_OPERATIONS,
+};
 
 /// The kind and the encoding of an event that a node reports.
 const INCIDENT_BYTES_MAX: usize = 1 << 10;
@@ -40,6 +44,9 @@ impl State {
             (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => self.update_contract(read(&new.value)?)?,
             (Shards::KEY, _) if self.keeps_shards() => self.take_shard_report(new.by, read(&new.value)?)?,
             (Appointment::KEY, _) if self.keeps_shards() => self.appoint(new.by, &read(&new.value)?)?,
+            (Report::KEY, _) if self.rules >= RULES_OF_OPERATIONS => {
+                self.take_operation_report(new.by, read(&new.value)?)?;
+            }
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(Incident::FAULT_PROVEN)) if self.rules >= crate::cell::state::RULES_OF_INTEGRITY => {
                 return Err(no(Code::Unauthorised, "naming an operator needs a proof"));
@@ -110,6 +117,12 @@ impl State {
         } else if self.keeps_shards() {
             // Under earlier rules, any member could write this key.
             hosting.annotations.remove(Shards::KEY);
+        }
+        if let Some(operation) = &self.operation {
+            hosting.annotations.insert(Operation::KEY.into(), annotation(codec::encode(operation)));
+        } else if self.rules >= RULES_OF_OPERATIONS {
+            // Any member can write this key.
+            hosting.annotations.remove(Operation::KEY);
         }
         if let Some(data) = self.published_data() {
             hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));

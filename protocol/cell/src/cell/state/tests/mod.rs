@@ -22,6 +22,8 @@ mod contracts;
 mod history;
 mod rollouts;
 mod deletion;
+mod operations;
+mod captured;
 mod encoding;
 mod any_entry;
 

@@ -1,0 +1,118 @@
+//! Replaces the volumes of an existing app with those of a backup.
+
+use std::time::Duration;
+
+use bocage_node::{
+    backups::format::VOLUMES,
+    control::volumes::Snapshot,
+    internal::{OperationState, OperationStatus},
+    settings::wall,
+};
+use bocage_protocol::{
+    cell::rollout::Intent,
+    id::ContentHash,
+    internal::operation::{Kind, Order, RULES_OF_OPERATIONS},
+    time::Timestamp,
+};
+
+use super::{operation, source::Source};
+use crate::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    say,
+    verb::{
+        secrets,
+        volumes::{Replica, Wanted},
+    },
+};
+
+/// A restore that ended this recently, and that no command has reported, is taken to be the one that is repeated.
+const UNREPORTED_MAX: Duration = Duration::from_hours(1);
+
+pub(crate) struct InPlace<'a> {
+    pub(crate) app: &'a Owned,
+    pub(crate) name: &'a str,
+    pub(crate) source: &'a Source,
+    /// The moment that is restored.
+    pub(crate) time_ms: u64,
+    pub(crate) volume: Option<&'a str>,
+}
+
+impl InPlace<'_> {
+    /// Returns the snapshot of what the volumes held.
+    pub(crate) async fn run(&self) -> Result<Snapshot, Failure> {
+        let Self { app, name, source, .. } = *self;
+        let id = ContentHash::of(format!("{} {:?}", source.id, self.volume).as_bytes());
+        let full = app.control.full_status(app.cell).await?;
+        let is_unreported = |operation: &OperationStatus| {
+            let is_recent = wall().since(Timestamp(operation.since_ms)) < UNREPORTED_MAX;
+            operation.state == OperationState::Done && operation.source == id.to_string() && is_recent
+        };
+        if let Some(done) = full.operation.as_ref().filter(|operation| is_unreported(operation)) {
+            let ended = say::time(done.since_ms);
+            say::warning(format!("this restore already finished at {ended}. To do it again, repeat the command"));
+        } else {
+            let has_operations = full.status.cells.iter().all(|cell| cell.rules >= RULES_OF_OPERATIONS);
+            let data = if has_operations { operation::access(app, source).await? } else { None };
+            let Some(data) = data else { return self.upload().await };
+            let release = super::mesh::current(&full.status);
+            let only = self.volume.map(Into::into);
+            operation::commit(app, &Order { kind: Kind::Restore, source: id, release, data, only, scale: None })
+                .await?;
+        }
+        let ended = operation::watch(app, name, id).await;
+        if ended.as_ref().err().is_none_or(|failure| failure.exit != Exit::Indefinite) {
+            // If this fails, `status` only goes on showing how it ended.
+            let _ = operation::close(app).await;
+        }
+        let previous = ended?.previous_snapshot;
+        let replica = Replica::find(&app.control, app.cell, Wanted::Current).await?;
+        previous.and_then(|id| replica.snapshot_by_id(id)).ok_or_else(|| {
+            Failure::new(Exit::Partial, "not-found", "the data is restored, but the snapshot of the old data is gone")
+                .next(format!("see the others: bocage volumes list {name}"))
+        })
+    }
+
+    async fn upload(&self) -> Result<Snapshot, Failure> {
+        let replica = Replica::find(&self.app.control, self.app.cell, Wanted::Current).await?;
+        let replay = self.source.open(VOLUMES, self.app.control.say).await?;
+        replica.load(replay, self.source.until_ms(), Some(self.time_ms), self.volume).await
+    }
+
+    /// The backup's secrets that the app now lacks, or has with another value.
+    pub(crate) async fn changed_secrets(&self) -> Result<Vec<String>, Failure> {
+        if self.source.secrets.is_empty() {
+            return Ok(Vec::new());
+        }
+        let current = secrets::current(&self.app.control, &self.app.tenant, self.app.cell, self.name).await?;
+        let changed = self.source.secrets.iter().filter(|(name, value)| current.get(name) != Some(value));
+        Ok(changed.map(|(name, _)| say::printable(name)).collect())
+    }
+
+    /// Gives the backup's secrets their values of then. Those that were added since stay.
+    pub(crate) async fn restore_secrets(&self) -> Result<(), Failure> {
+        let Owned { control, tenant, cell } = self.app;
+        let mut values = secrets::current(control, tenant, *cell, self.name).await?;
+        values.extend(self.source.secrets.iter().cloned());
+        let (sealed, values) = (secrets::set::sealed(control, *cell).await?, Vec::from_iter(values));
+        secrets::set::seal(control, tenant, *cell, &sealed, &values, Intent::default()).await.map(drop)
+    }
+
+    /// A warning, if the app runs other code than the release `written_by`, which last wrote the data.
+    pub(crate) async fn other_release(&self, written_by: u64) -> Result<Option<String>, Failure> {
+        let (Owned { control, cell, .. }, name) = (self.app, self.name);
+        let (status, theirs) = (control.app_status(*cell).await?, &self.source.capture.release);
+        let (number, current) = (super::mesh::current(&status), control.current_release(*cell).await?);
+        let is_same_app = self.source.capture.cell == *cell;
+        if (is_same_app && number == written_by) || current.workload == theirs.workload && current.env == theirs.env {
+            return Ok(None);
+        }
+        let advice = if is_same_app && status.releases.iter().any(|release| release.number == written_by) {
+            format!("To run that one again: bocage rollback {name} --to {written_by}")
+        } else {
+            "To get the data with its own release, restore it as a new app: --name APP".into()
+        };
+        let earlier = if is_same_app { "" } else { " of an earlier app" };
+        Ok(Some(format!("{name} runs release {number}, but release {written_by}{earlier} wrote this data.\n{advice}")))
+    }
+}
