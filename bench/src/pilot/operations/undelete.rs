@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// About as long as the undelete of a small database takes.
-const DELAY_MS_MAX: u64 = 6_000;
+const DELAY_MS_MAX: u64 = 2_500;
 /// From the deletion until the copy serves.
 const OUTAGE_MAX: Duration = Duration::from_secs(90);
 /// The room of the deleted app is offered again within this time, unless reserves need it.
