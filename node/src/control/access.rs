@@ -31,8 +31,8 @@ use super::{
 };
 use crate::{
     public::{Public, invites::from_text},
-    settings::wall,
     sources::Places,
+    time,
 };
 
 /// Carries the tenant's pass.
@@ -78,9 +78,10 @@ pub(crate) fn endpoint(control: Shared, services: &super::Services) -> Unnamed {
 /// Decides on a signed request before its body is read. Also returns the token that signed it.
 pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<(Announced, Option<Token>), Response> {
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-    let checked = control.door.check_via(via, control.me, parts, wall(), &control.node.keyring());
+    let checked = control.door.check_via(via, control.me, parts, time::trusted(), &control.node.keyring());
     let (announced, delegation) = checked.map_err(|refusal| match refusal.code {
         Code::Fenced => (STALE_CHALLENGE, No(refusal)).into_response(),
+        _ if time::is_outvoted() => refuse_for_clock(control, via),
         _ => No(refusal).into_response(),
     })?;
     let Caller::Tenant(tenant) = announced.caller else { return Ok((announced, None)) };
@@ -98,6 +99,17 @@ pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<
         tokens::check(control, tenant, delegation, parts.method.as_str(), path).await.map_err(No::into_response)?;
     }
     Ok((announced, delegation))
+}
+
+/// The caller's clock is not to blame.
+fn refuse_for_clock(control: &Control, via: Via) -> Response {
+    let status = if via == Via::Endpoint { TRY_ELSEWHERE } else { StatusCode::FORBIDDEN };
+    let detail = format!(
+        "the clock of node {} is wrong, so it cannot check signed requests: ask its hoster to correct that, or connect \
+         to another of the app's nodes with --node",
+        control.me.short()
+    );
+    (status, no(Code::Unauthorised, detail)).into_response()
 }
 
 /// Turns away a blocked tenant's new code. Reading, exporting and deleting stay possible.

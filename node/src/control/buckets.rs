@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     public::{Public, S3Endpoint},
-    settings::wall,
+    time,
     workloads::bucket::Status,
 };
 
@@ -78,7 +78,7 @@ async fn object_lock(State(control): State<Shared>, known: Known, Path(cell): Pa
     let query = cell::Query::Get { store: RESPONSES_STORE.into(), key: ObjectLock::KEY.into() };
     let Answer::Value(Some(found)) = read(&control, known, cell, query).await? else { return Ok(Json(None)) };
     let lock: ObjectLock = decode("object lock", &found.value)?;
-    Ok(Json((lock.until > wall()).then(|| lock.to_string())))
+    Ok(Json((lock.until > time::passed()).then(|| lock.to_string())))
 }
 
 /// Get the CBOR of the `BucketRetention`, for the tenant to amend and sign.

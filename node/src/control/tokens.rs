@@ -17,7 +17,7 @@ use super::{
     sealed,
     volumes::VolumeAction,
 };
-use crate::settings::wall;
+use crate::time;
 
 /// `path` includes the query.
 pub(super) async fn check(
@@ -43,7 +43,7 @@ pub(super) async fn check(
 }
 
 pub(super) fn is_committed(token: &Token, app: &Description) -> bool {
-    let committed = app.authority.as_ref().and_then(|it| it.token(token.delegation.key, wall()));
+    let committed = app.authority.as_ref().and_then(|it| it.token(token.delegation.key, time::trusted()));
     app.removed.is_none() && committed.is_some_and(|it| it.role == token.role)
 }
 
@@ -124,7 +124,7 @@ mod tests {
 
     fn token(role: Option<TokenRole>) -> Token {
         Token::new(
-            Delegation { cell: CellId([1; 32]), key: PublicKey([2; 32]), name: "a".into(), expires: wall() },
+            Delegation { cell: CellId([1; 32]), key: PublicKey([2; 32]), name: "a".into(), expires: time::trusted() },
             role,
         )
     }

@@ -15,7 +15,7 @@ use super::{
     routes::{Known, Shared, describe, hosted},
     tokens::is_committed,
 };
-use crate::settings::wall;
+use crate::time;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
@@ -30,7 +30,7 @@ impl Validity {
     /// A node that does not host the app only relays, and leaves revocation to one that does.
     pub(super) async fn ended(self) {
         let (control, token, cell) = (&self.control, &self.token, self.token.delegation.cell);
-        while wall() < token.delegation.expires {
+        while time::trusted() < token.delegation.expires {
             sleep(CHECK_EVERY).await;
             let is_absent = matches!(hosted(control, cell).await, Ok(Some(app)) if !is_committed(token, &app));
             // This node may not have learnt of a new token yet.

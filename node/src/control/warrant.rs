@@ -23,7 +23,7 @@ use super::{
     tunnel::App,
     volumes::{VolumeAction, replica},
 };
-use crate::settings::wall;
+use crate::time;
 
 #[derive(Encode, Decode)]
 pub(crate) struct Warrant {
@@ -79,7 +79,7 @@ impl Warrant {
             .filter(|it| it.0 == app.cell && signed.tenant == app.tenant)
             .ok_or_else(|| refuse("this app's tenant has not signed such a change of its volumes"))?;
         if let Some(token) = signed.token {
-            let current = app.authority.as_ref().and_then(|it| it.token(token.delegation.key, wall()));
+            let current = app.authority.as_ref().and_then(|it| it.token(token.delegation.key, time::trusted()));
             let is_operator = token.delegation.cell == app.cell && token.is_at_least(TokenRole::Operator);
             if !is_operator || current.is_none() || !matches!(deed, Deed::Replace(_) | Deed::Undelete(..)) {
                 return Err(refuse("this token may not do that to the app's volumes: use the tenant's key"));

@@ -40,7 +40,7 @@ use crate::{
         logs::{copied, missing, stored},
     },
     runtime::LogLine,
-    settings::wall,
+    time,
     transport::{Mesh, MeshStream, Purpose},
 };
 
@@ -281,7 +281,7 @@ async fn may_read(from: NodeId, asked: &Asked, control: &Control) -> bool {
     let Some(authorization) = &asked.authorization else { return false };
     let Ok(value) = HeaderValue::from_str(authorization) else { return false };
     let headers = HeaderMap::from_iter([(AUTHORIZATION, value)]);
-    let caller = control.door.check(&headers, "GET", &asked.path, b"", wall(), &control.node.keyring());
+    let caller = control.door.check(&headers, "GET", &asked.path, b"", time::trusted(), &control.node.keyring());
     let (path, query) = asked.path.split_once('?').unwrap_or((&asked.path, ""));
     let signed_for_this = path == format!("/v1/cells/{}/logs", asked.cell)
         && (!asked.follow || query.split('&').any(|pair| pair == "follow=true"));
