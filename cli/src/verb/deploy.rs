@@ -376,7 +376,7 @@ async fn create(
 }
 
 /// Waits a while for the node to hear of an app.
-async fn heard_of(control: &Control, tenant: &Tenant, app: &str) -> Result<Option<App>, Failure> {
+pub(crate) async fn heard_of(control: &Control, tenant: &Tenant, app: &str) -> Result<Option<App>, Failure> {
     let began = Instant::now();
     loop {
         let there = control.app(tenant.id(), app).await?;

@@ -8,6 +8,7 @@ mod tokens;
 mod validity;
 pub mod domains;
 mod bodies;
+mod founding;
 pub mod changes;
 pub mod doctor;
 pub mod drain;

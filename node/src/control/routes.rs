@@ -637,7 +637,8 @@ async fn deploy(
     let intent = cell::rollout::Intent::of(&release).unwrap_or_default();
     contracts::check_new_app(register, known, &headers, command.tenant, &wanted, intent).await?;
     let ask = Ask { op: Some(command.op), tenant: Some(command.tenant), ..Ask::within(DEPLOY_MAX) };
-    let reply = control.node.ask(ask, Command::Deploy { tenant, successions, release }).await?;
+    let deploy = Command::Deploy { tenant, successions, release };
+    let reply = super::founding::create(&control, command.tenant, &wanted.app, ask, deploy).await?;
     let Reply::Deployed { cell, host, .. } = reply else { return Err(unexpected()) };
     if let Some(hosting) = hosting {
         hosting.prove_possession(cell, &wanted.workload).await;
