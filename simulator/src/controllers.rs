@@ -21,6 +21,12 @@ pub struct Controllers {
     pub holds: bool,
     /// The apps keep asking for public TCP ports and dropping them, and each node has only a few to give.
     pub ports: bool,
+    /// Tenants keep restoring their apps in place until the faults are over.
+    #[doc(hidden)]
+    pub restores: bool,
+    /// The backup target takes no changes until the faults are over.
+    #[doc(hidden)]
+    pub target_outage: bool,
 }
 
 impl Controllers {
@@ -43,6 +49,12 @@ impl Controllers {
         }
         if self.ports {
             world.add_ports();
+        }
+        if self.restores {
+            world.add_restores();
+        }
+        if self.target_outage {
+            world.add_target_outage();
         }
         world.run_before(&mut Nobody);
         world.report(seed, began.elapsed()).0

@@ -18,6 +18,7 @@ pub(crate) mod converge;
 pub(crate) mod stated;
 pub(crate) mod controllers;
 pub(crate) mod ports;
+pub(crate) mod restores;
 pub(crate) mod rollouts;
 pub(crate) mod volumes;
 pub(crate) mod reserves;

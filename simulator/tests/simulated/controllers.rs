@@ -74,6 +74,37 @@ fn holds_and_their_ends_take_effect_in_order_under_faults() {
     }
 }
 
+#[test]
+fn a_restore_replaces_the_volumes_at_most_once_and_ends_under_faults() {
+    let (mut controllers, mut made, mut retries) = (Controllers::default(), 0, 0);
+    controllers.restores = true;
+    let storms = [storm("crash", 2, 2), storm("cut", 6, 2), storm("stall", 25, 1), storm("power", 1, 5)];
+    let (seeds, kinds) = if cfg!(debug_assertions) { (1, 1) } else { (50, storms.len()) };
+    for seed in 0..seeds {
+        for scenario in &storms[..kinds] {
+            let report = controllers.run(scenario, seed);
+            assert_eq!(report.violations, [], "seed {seed}: {}", report.to_text());
+            made += report.counts.get("restores_made").unwrap_or(&0);
+            retries += report.counts.get("controller_retries").unwrap_or(&0);
+        }
+    }
+    assert!(made > 0 && retries > 0, "{made} restores finished, and {retries} steps met a fault");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
+fn an_archive_that_is_five_minutes_behind_is_reported_once_until_it_catches_up() {
+    let mut controllers = Controllers::default();
+    controllers.target_outage = true;
+    for (outage_s, events) in [(240, None), (400, Some(&1))] {
+        let mut scenario = five(outage_s, "[[app]]\nname = \"shop\"\n[workload]\nclients = 1\nthink_ms = 5000\n");
+        scenario.settle_s = 100;
+        let report = controllers.run(&scenario, 1);
+        assert_eq!(report.violations, [], "{}", report.to_text());
+        assert_eq!(report.counts.get("archive_lags"), events, "after {outage_s} s");
+    }
+}
+
 fn four_apps_in(what: &str, for_s: u64) -> Scenario {
     let apps = ["a", "b", "c"].map(|name| format!("[[app]]\nname = \"{name}\"\n"));
     let faults = (0..7).map(|n| fault(1 + n * 7, for_s, what, "who = { any = 2 }"));

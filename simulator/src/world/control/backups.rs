@@ -27,6 +27,10 @@ pub(super) fn set_plan(view: &View<'_>) -> Option<Action<()>> {
 }
 
 impl World {
+    pub(crate) fn add_target_outage(&mut self) {
+        self.control().has_outage = true;
+    }
+
     pub(super) fn volume_position(&self) -> u64 {
         self.at / (1_000 * MILLI)
     }
@@ -42,7 +46,9 @@ impl World {
     }
 
     pub(super) fn ship(&mut self, handle: Handle, view: &View<'_>, after: &[u8]) {
-        let shipped = if !self.is_unlucky() {
+        let shipped = if self.control().has_outage && self.healed.is_none() {
+            Shipped::Failed("the target is down".into())
+        } else if !self.is_unlucky() {
             let (from, to) = (codec::decode("position", after).expect("this run encoded it"), self.volume_position());
             let found = self.control().check.archived(view.app.cell, from, to);
             self.note(Property::Always, Some(handle.key.0), found);

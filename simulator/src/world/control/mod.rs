@@ -5,14 +5,22 @@ mod rollouts;
 mod backups;
 mod holds;
 mod ports;
+mod restores;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bocage_protocol::{
-    app::{Action, Bug, RETRY, View, Write, contract::Registrar, ports::Allotter, release_command::ReleaseCommand},
+    app::{
+        Action, Bug, RETRY, View, Write,
+        contract::Registrar,
+        internal::{Copier, Lag, LagWatch},
+        ports::Allotter,
+        release_command::ReleaseCommand,
+    },
     cell::{self, Answer, Barrier, Description, HostReport, Outcome, Query},
     command::{Command, Reply},
     id::CellId,
+    internal::operation::Operation,
     io::Order,
     random::Rng,
     refusal::Refusal,
@@ -21,7 +29,10 @@ use bocage_protocol::{
 pub(super) use self::tasks::equip;
 use self::tasks::{Concern, Ended, Machine};
 use super::{Event, Waiting, World, watch::ASK_MAX};
-use crate::{check::controllers::Controlled, report::Property};
+use crate::{
+    check::{controllers::Controlled, restores::Swaps},
+    report::Property,
+};
 
 pub(super) struct Control {
     bug: Option<Bug>,
@@ -33,6 +44,9 @@ pub(super) struct Control {
     has_rollouts: bool,
     holds: Option<holds::Holds>,
     ports: Option<ports::Allotments>,
+    restores: Option<Swaps>,
+    /// The backup target takes no changes until the faults are over.
+    has_outage: bool,
     starts: rollouts::Starts,
 }
 
@@ -73,6 +87,10 @@ pub(super) enum Step {
     Direct,
     /// The apps ask for other ports, and the nodes review their ledgers.
     Ports,
+    /// Each tenant orders a restore in place.
+    Restore,
+    /// This attempt has copied its data.
+    Swap(Handle, Box<Operation>),
     /// The release that follows an app's staged secrets.
     Release(usize, Box<(cell::rollout::Intent, cell::TenantAction)>),
 }
@@ -94,6 +112,8 @@ impl World {
             has_rollouts: false,
             holds: None,
             ports: None,
+            restores: None,
+            has_outage: false,
             starts: BTreeMap::new(),
         });
     }
@@ -142,6 +162,8 @@ impl World {
             Step::Volumes(step) => self.volume_step(step),
             Step::Direct => self.direct_apps(),
             Step::Ports => self.change_ports(),
+            Step::Restore => self.order_restores(),
+            Step::Swap(handle, attempt) => self.swap_volumes(handle, &attempt),
             Step::Change => self.change_apps(),
             Step::Release(app, change) => self.send_change(app, change.0, change.1),
             Step::Booted if !self.runs(node) => {}
@@ -196,6 +218,8 @@ impl World {
         {
             found.extend(control.holds.as_ref().and_then(|it| it.undelivered(app)));
             found.extend(control.ports.as_ref().and_then(|it| it.lacking(app)));
+            found.extend(crate::check::restores::unfinished(app));
+            found.extend(Lag::since(app).map(|_| format!("{} is still degraded by its archive", app.app)));
             if control.has_rollouts {
                 found.extend(crate::check::rollouts::unfinished(app));
                 if app.rollout().is_some_and(|it| !it.reverts.is_empty()) {
@@ -218,6 +242,12 @@ impl World {
             }
             if self.control().ports.is_some() {
                 self.wake_or_create((node, cell, Concern::Ports), Machine::Ports(Allotter::default()));
+            }
+            if self.control().restores.is_some() {
+                self.wake_or_create((node, cell, Concern::Restore), Machine::Restore(Copier::default()));
+            }
+            if self.control().has_outage {
+                self.wake_or_create((node, cell, Concern::Lag), Machine::Lag(LagWatch::default()));
             }
             if self.control().holds.is_some() {
                 self.wake_or_create((node, cell, Concern::Contract), Machine::Contract(Registrar::default()));

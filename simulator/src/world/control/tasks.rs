@@ -11,6 +11,7 @@ use bocage_protocol::{
         cron::{self, Cron, Tick},
         data::DataReporter,
         health::Reporter,
+        internal::{Copier, LagWatch},
         ports::Allotter,
         release_command::ReleaseCommand,
         rollout::Judge,
@@ -20,6 +21,7 @@ use bocage_protocol::{
     codec,
     command::{Command, Reply},
     id::InstanceId,
+    internal::operation,
     placement::{Job, Policy},
     refusal::Refusal,
     time::Timestamp,
@@ -48,6 +50,8 @@ pub(super) enum Concern {
     Data,
     Contract,
     Ports,
+    Restore,
+    Lag,
     /// Of this instance.
     Command(u64),
 }
@@ -62,6 +66,8 @@ pub(super) enum Machine {
     Ports(Allotter),
     Backup(Scheduler),
     Archive(Archiver),
+    Restore(Copier),
+    Lag(LagWatch),
     /// With the delivery whose events are being read.
     Webhook(Webhook, Option<Delivery>),
     /// With its instance and release.
@@ -75,6 +81,8 @@ pub(in crate::world) enum Ended {
     Delivery(Option<Cursor>),
     Backup(Result<Made, String>),
     Shipment(Shipped),
+    Copy(operation::Step),
+    LagEvent,
     Allotment(Vec<u16>),
     Command,
 }
@@ -128,6 +136,7 @@ impl World {
         let received = self.control().holds.as_ref().map(|it| it.facts(node, handle.key.1)).unwrap_or_default();
         self.check_hold(node, view.app);
         let wanted = self.check_ports(node, view.app);
+        let copy_facts = self.copy_facts(node, view.app);
         let Some(slot) = self.slot(handle) else { return Action::Idle };
         match &mut slot.machine {
             Machine::Rollout(judge) => judge.step(view, &()).map(|task| match task {}),
@@ -138,6 +147,10 @@ impl World {
             Machine::Backup(_) if let Some(write) = super::backups::set_plan(view) => write,
             Machine::Backup(scheduler) => scheduler.step(view, &true).map(|_| self.back_up(handle, view)),
             Machine::Archive(archiver) => archiver.step(view, &position).map(|after| self.ship(handle, view, &after)),
+            Machine::Restore(copier) => copier.step(view, &copy_facts).map(|attempt| self.start_copy(handle, attempt)),
+            Machine::Lag(watch) => {
+                watch.step(view, &position).map(|_| self.start_task(handle, "archive_lags", Ended::LagEvent))
+            }
             Machine::Cron(cron) => {
                 let facts = cron::Facts::new(|_, time| Some(Timestamp((time.0 / TICK_MS + 1) * TICK_MS)), Some(0));
                 cron.step(view, &facts).map(|tick| {
@@ -179,6 +192,8 @@ impl World {
             (Machine::Webhook(webhook, _), Ended::Delivery(cursor)) => webhook.finished(cursor),
             (Machine::Backup(scheduler), Ended::Backup(result)) => scheduler.finished(result),
             (Machine::Archive(archiver), Ended::Shipment(shipped)) => archiver.finished(shipped),
+            (Machine::Restore(copier), Ended::Copy(end)) => copier.finished(end),
+            (Machine::Lag(watch), Ended::LagEvent) => watch.finished(()),
             (&mut Machine::Command(ref mut command, instance, release), Ended::Command) => {
                 command.finished(());
                 self.control().check.command_succeeds(handle.key.0, instance, release);
