@@ -6,6 +6,7 @@ use std::{
     path::Path,
 };
 
+use bocage_node::backups::format::{EXTRAS, Extras};
 use bocage_protocol::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{Capture, Workload},
@@ -27,7 +28,7 @@ use crate::{
 const HEAD: &str = "head";
 const STATE: &str = "state";
 const COMPONENTS: &str = "component/";
-/// A head has at most so many bytes.
+/// A head has at most so many bytes, and so have the extras.
 const HEAD_BYTES_MAX: u64 = 1 << 20;
 /// A cell's state has at most 64 MiB, and what a capture adds is bounded well below as much again.
 const STATE_BYTES_MAX: u64 = 128 << 20;
@@ -35,11 +36,12 @@ const STATE_BYTES_MAX: u64 = 128 << 20;
 const COMPONENT_BYTES_MAX: u64 = 64 << 20;
 
 /// A bundle, checked.
-#[derive(Debug)]
 pub(crate) struct Bundle {
     pub(crate) tenant: TenantId,
     pub(crate) head: BundleHead,
     pub(crate) capture: Capture,
+    /// Without secrets, which the capture has.
+    pub(crate) extras: Extras,
     /// Empty for a site or container app.
     pub(crate) component: Bytes,
     pub(crate) attachments: BTreeMap<String, Attachment>,
@@ -103,6 +105,12 @@ impl Bundle {
         if capture.tenant != tenant {
             return Err("its state does not belong to the tenant that signed it".to_owned());
         }
+        let extras = match head.attachments.iter().flatten().find(|(name, _)| name == EXTRAS) {
+            Some((_, signed)) => {
+                codec::decode(EXTRAS, &part(parts, EXTRAS, signed)?).map_err(|error| error.to_string())?
+            }
+            None => Extras::default(),
+        };
         let Workload::Component { hash, .. } = capture.release.workload else {
             let volumes = capture.release.policy.volumes.iter().map(|it| attachments::volume(&it.name));
             let objects = capture.release.policy.is_bucket().then(|| attachments::OBJECTS.to_owned());
@@ -112,17 +120,19 @@ impl Bundle {
                     return Err(format!("entry {name} does not match the hash that the tenant signed"));
                 }
             }
-            return Ok(Self { tenant, head, capture, component: Bytes::new(), attachments });
+            return Ok(Self { tenant, head, capture, extras, component: Bytes::new(), attachments });
         };
         let held = head.components.iter().find(|held| held.content == hash).ok_or("the component is missing")?;
         let component = part(parts, &component_name(hash), held)?.into();
-        Ok(Self { tenant, head, capture, component, attachments: BTreeMap::new() })
+        Ok(Self { tenant, head, capture, extras, component, attachments: BTreeMap::new() })
     }
 }
 
 /// What is to become a bundle.
 pub(crate) struct Parts<'a> {
     pub(crate) state: &'a [u8],
+    /// Encoded. Release 0.3.0 rejects a file with this entry, so an app with default settings has none.
+    pub(crate) extras: Option<Vec<u8>>,
     pub(crate) component: Option<(ContentHash, Vec<u8>)>,
     pub(crate) attachments: Vec<(String, Attachment)>,
 }
@@ -130,7 +140,10 @@ pub(crate) struct Parts<'a> {
 impl Parts<'_> {
     /// Signs and writes them to `to`, by way of `new`: whole and synced, or not at all.
     pub(crate) fn write(&self, tenant: &Tenant, new: &Path, to: &Path) -> Result<(), Failure> {
-        let attached: Vec<_> = self.attachments.iter().map(|(name, it)| (name.clone(), it.part)).collect();
+        let mut attached: Vec<_> = self.attachments.iter().map(|(name, it)| (name.clone(), it.part)).collect();
+        if let Some(extras) = &self.extras {
+            attached.push((EXTRAS.into(), Part { content: ContentHash::of(extras), size_bytes: extras.len() as u64 }));
+        }
         let head = BundleHead {
             format: BUNDLE_FORMAT,
             exported: bocage_node::settings::wall(),
@@ -149,6 +162,9 @@ impl Parts<'_> {
             let mut archive = tar::Builder::new(File::create(new)?);
             append(&mut archive, HEAD, signed.len() as u64, &signed[..])?;
             append(&mut archive, STATE, head.state.size_bytes, self.state)?;
+            if let Some(extras) = &self.extras {
+                append(&mut archive, EXTRAS, extras.len() as u64, &extras[..])?;
+            }
             if let Some((hash, bytes)) = &self.component {
                 append(&mut archive, &component_name(*hash), bytes.len() as u64, &bytes[..])?;
             }
@@ -175,7 +191,7 @@ fn component_name(hash: ContentHash) -> String {
 
 fn bytes_max(name: &str) -> Option<u64> {
     match name {
-        HEAD => Some(HEAD_BYTES_MAX),
+        HEAD | EXTRAS => Some(HEAD_BYTES_MAX),
         STATE => Some(STATE_BYTES_MAX),
         _ => name.starts_with(COMPONENTS).then_some(COMPONENT_BYTES_MAX),
     }

@@ -146,9 +146,10 @@ impl<'a> Import<'a> {
         }
         if release.app != original && control.app(tenant.id(), &original).await?.is_some() {
             shared::warnings(&release, &original).iter().for_each(say::warning);
+            // The domains stay with the original.
+            domains = &[];
             if !matches!(source.origin, Origin::File(_)) {
-                // The domains stay with the original.
-                (release.domains, domains) = (Vec::new(), &[]);
+                release.domains.clear();
             }
         }
         Ok(Self { control, tenant, source, release, secrets, domains })
@@ -157,10 +158,7 @@ impl<'a> Import<'a> {
     async fn begin(&self) -> Result<CellId, Failure> {
         let (control, app) = (self.control, &self.release.app);
         if let Some(there) = control.app(self.tenant.id(), app).await? {
-            let cell = there.cell.parse().expect("a node names cells by their ids");
-            self.must_be_ours(cell).await?;
-            control.say.step("resuming an interrupted import");
-            return Ok(cell);
+            return self.resume(&there.cell).await;
         }
         let (cache, failed) = (folders::images()?, |error| streams::failure("cannot unpack the release", &error));
         let scratch = std::fs::create_dir_all(&cache).and_then(|()| tempfile::tempdir_in(&cache)).map_err(failed)?;
@@ -181,13 +179,25 @@ impl<'a> Import<'a> {
         (intent.imports, intent.file_secrets) = (true, self.source.capture.file_secrets());
         intent.awaits_data = Some(self.source.id);
         intent.ceiling = crate::ceiling::quote(control, &self.release.policy).await?;
-        let deployed =
-            deploy::found(control, self.tenant, app, &content, TenantAction::Release(Box::new(release)), intent)
-                .await?;
+        let action = TenantAction::Release(Box::new(release));
+        let deployed = match deploy::found(control, self.tenant, app, &content, action, intent).await {
+            // A node was still creating it for a command that has been interrupted.
+            Err(taken) if taken.exit == Exit::Conflict => {
+                return self.resume(&deploy::heard_of(control, self.tenant, app).await?.ok_or(taken)?.cell).await;
+            }
+            result => result?,
+        };
         control
             .say
             .step(format!("created cell {}, which serves once its data is complete", say::short(&deployed.cell)));
         Ok(deployed.cell.parse().expect("a node names cells by their ids"))
+    }
+
+    async fn resume(&self, cell: &str) -> Result<CellId, Failure> {
+        let cell = cell.parse().expect("a node names cells by their ids");
+        self.must_be_ours(cell).await?;
+        self.control.say.step("resuming an interrupted import");
+        Ok(cell)
     }
 
     /// An app that exists already must have been left by an import from this very source.

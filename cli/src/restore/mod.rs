@@ -16,7 +16,7 @@ pub(crate) use self::{
     in_place::InPlace,
     mesh::{into_mesh, into_mesh_with},
     placement::Placement,
-    source::{Source, holder, state_at},
+    source::{Source, extras, holder, state_at},
 };
 use crate::{control::Control, failure::Failure, tenant::Tenant, verb::deploy::Live};
 

@@ -1,7 +1,7 @@
 //! An app's state, and where its larger parts are read from.
 
 use bocage_node::{
-    backups::format::{STATE, VOLUMES},
+    backups::format::{Extras, STATE, VOLUMES},
     internal::{SETTINGS, Settings},
     sealing,
 };
@@ -58,18 +58,18 @@ pub(super) enum Origin {
 }
 
 impl Source {
-    pub(crate) fn of_bundle(bundle: Bundle, tenant: &Tenant) -> Result<Self, Failure> {
-        let secrets = if bundle.tenant == tenant.id() { open_secrets(tenant, &bundle.capture)? } else { Vec::new() };
-        let (id, capture) = (bundle.head.state.content, bundle.capture.clone());
-        Ok(Self {
-            id,
-            capture,
-            secrets,
-            domains: Vec::new(),
-            settings: Settings::default(),
+    pub(crate) fn of_bundle(bundle: Bundle, tenant: &Tenant) -> Self {
+        let is_own = bundle.tenant == tenant.id();
+        let Extras { domains, settings, .. } = bundle.extras.clone();
+        Self {
+            id: bundle.head.state.content,
+            capture: bundle.capture.clone(),
+            secrets: if is_own { open_secrets(tenant, &bundle.capture) } else { Vec::new() },
+            domains,
+            settings: settings.unwrap_or_default(),
             bucket: None,
             origin: Origin::File(bundle),
-        })
+        }
     }
 
     pub(crate) async fn of_backup(point: Point) -> Result<Self, Failure> {
@@ -97,17 +97,15 @@ impl Source {
         let node = holder(control, cell, at_ms).await?;
         let mut capture: Capture = control::decode(&state_at(control, &node).await?)?;
         capture.secrets = crate::verb::secrets::for_present_key(control, tenant, cell, capture.secrets).await;
-        let authority = Owned { tenant: tenant.clone(), control: control.clone(), cell }.authority().await;
-        let authority = authority.inspect_err(|it| say::warning(format!("cannot read its domains: {}", it.what)));
-        let settings = settings_at(control, &node).await?;
+        let Extras { domains, settings, .. } = extras(&Owned::new(control, tenant, cell), &node).await?;
         // A node that has no settings to send is too old to send data to its peers.
         let holder = settings.as_ref().and_then(|_| node.rsplit('/').next()?.parse().ok());
         Ok(Self {
             settings: settings.unwrap_or_default(),
             id: ContentHash::of(format!("{cell} {at_ms:?}").as_bytes()),
-            secrets: open_secrets(tenant, &capture)?,
+            secrets: open_secrets(tenant, &capture),
             capture,
-            domains: authority.into_iter().flatten().flat_map(|it| it.domains.into_keys()).collect(),
+            domains,
             bucket: None,
             origin: Origin::Node { control: control.clone(), node, holder, at_ms },
         })
@@ -167,6 +165,19 @@ pub(crate) async fn state_at(control: &Control, node: &str) -> Result<Vec<u8>, F
     streams::read_all(STATE, control.download(&format!("{node}/parts/{STATE}")).await?).await
 }
 
+/// The app's added domains and its settings, as the node with this prefix has them.
+pub(crate) async fn extras(app: &Owned, node: &str) -> Result<Extras, Failure> {
+    let mut extras = Extras::default();
+    match app.authority().await {
+        Ok(authority) => {
+            extras.domains.extend(authority.into_iter().flat_map(|authority| authority.domains.into_keys()))
+        }
+        Err(failure) => say::warning(format!("cannot read its domains: {}", failure.what)),
+    }
+    extras.settings = settings_at(&app.control, node).await?;
+    Ok(extras)
+}
+
 /// `None` from a node before 0.4.0.
 async fn settings_at(control: &Control, node: &str) -> Result<Option<Settings>, Failure> {
     match control.octets(&format!("{node}/parts/{SETTINGS}")).await {
@@ -175,9 +186,16 @@ async fn settings_at(control: &Control, node: &str) -> Result<Option<Settings>, 
     }
 }
 
-fn open_secrets(tenant: &Tenant, capture: &Capture) -> Result<Secrets, Failure> {
-    tenant.keypairs().find_map(|keys| sealing::open_all(&capture.secrets, &keys).ok()).ok_or_else(|| {
-        Failure::new(Exit::Unauthorised, "sealed", "none of your keys can decrypt the app's secrets")
-            .next("restore the key that they were encrypted to: bocage keys restore")
+/// Secrets that no key opens do not hold back the data.
+fn open_secrets(tenant: &Tenant, capture: &Capture) -> Secrets {
+    tenant.keypairs().find_map(|keys| sealing::open_all(&capture.secrets, &keys).ok()).unwrap_or_else(|| {
+        let names: Vec<_> = capture.secrets.values.iter().map(|(name, _)| say::printable(name)).collect();
+        say::warning(format!(
+            "none of your keys can decrypt these secrets, so the app comes back without them: {}\n\
+             Set them with `bocage secrets set`. Or restore the older key with `bocage keys restore`, and repeat this \
+             command with --name",
+            names.join(", ")
+        ));
+        Vec::new()
     })
 }

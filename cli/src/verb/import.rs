@@ -52,7 +52,7 @@ impl Import {
         let live = restore::into_mesh(
             &control,
             &tenant,
-            &Source::of_bundle(bundle, &tenant)?.only_bucket(self.bucket)?,
+            &Source::of_bundle(bundle, &tenant).only_bucket(self.bucket)?,
             self.name.as_deref(),
             &self.placement,
         )

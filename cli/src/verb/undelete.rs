@@ -61,10 +61,7 @@ impl Undelete {
         }
         let (source, deleted) =
             (Box::pin(Source::of_app(&control, &tenant, cell, None)).await?, Owned::new(&control, &tenant, cell));
-        let resume = async |copy: &Owned| {
-            backups::resume(at, &deleted, copy, &app, name).await;
-            Ok(())
-        };
+        let resume = async |copy: &Owned| backups::resume(at, &deleted, copy, &app, name).await;
         let live =
             Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, resume)).await?;
         let copy = Owned::new(&control, &tenant, live.cell.parse().expect("a node names cells by their ids"));

@@ -1,12 +1,15 @@
 //! `bocage backups set` and `unset`.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use bocage_backup::{Kind, Reader, Target, internal::with_credentials};
 use bocage_node::{backups::format::Access, public::Sealed, settings::wall};
 use bocage_protocol::{
-    app::backup::{EVERY_MIN, PERIOD_MAX, Plan},
-    codec,
+    app::{
+        backup::{EVERY_MIN, PERIOD_MAX, Plan},
+        certificates::SealedKey,
+    },
+    codec::{self, Blob},
     quantity::{self, QuantityError},
     time::Timestamp,
 };
@@ -116,28 +119,44 @@ impl Unset {
 }
 
 /// Gives an undeleted app the backups that it had. Under another name it needs a prefix of its own.
-pub(crate) async fn resume(at: &Invocation, deleted: &Owned, app: &Owned, old_name: &str, name: &str) {
-    let resumed = async {
-        let Some(plan) = deleted.backup_plan().await? else { return Ok(()) };
-        if name != old_name {
-            let target = say::printable(&plan.target);
-            return Err(Failure::new(Exit::Conflict, "exists", format!("{target} is for {old_name}")));
-        }
-        let mut access = deleted.backup_access(name).await?;
-        // This also checks that the repository is still the tenant's.
-        match Location::from(access.clone()).open(&Keys::load(at, &[])?).await {
-            Ok(reader) => access.key = reader.writer_key(),
-            // The nodes keep trying, and the app's health shows it meanwhile.
-            Err(failure) if matches!(&failure.code[..], "target-unreachable" | "backup") => {
-                say::warning(format!("the backups of {name} continue once their target answers: {}", failure.what));
-            }
-            Err(failure) => return Err(failure),
-        }
-        install(app, name, access, plan.every).await
-    };
-    if let Err(Failure { what, .. }) = Box::pin(resumed).await {
-        say::warning(format!("{name} is not backed up ({what}). To start: bocage backups set {name} URL"));
+///
+/// If they cannot be made, the app still gets their plan, and so is degraded until the tenant sets them again.
+pub(crate) async fn resume(
+    at: &Invocation,
+    deleted: &Owned,
+    app: &Owned,
+    old_name: &str,
+    name: &str,
+) -> Result<(), Failure> {
+    let warn =
+        |why: &str| say::warning(format!("{name} is not backed up ({why}). To start: bocage backups set {name} URL"));
+    let Ok(Some(plan)) = deleted.backup_plan().await.inspect_err(|failure| warn(&failure.what)) else { return Ok(()) };
+    if name != old_name {
+        warn(&format!("{} is for {old_name}", say::printable(&plan.target)));
+        return Ok(());
     }
+    match Box::pin(checked_access(at, deleted, name)).await {
+        Ok(access) => install(app, name, access, plan.every).await,
+        Err(failure) => {
+            warn(&failure.what);
+            let no_access = SealedKey::new(Blob::default(), BTreeMap::new());
+            put(app, Some(Plan::new(plan.target, plan.every, plan.keep, no_access, Blob::default()))).await
+        }
+    }
+}
+
+/// The access of a deleted app, unless its target shows that the repository is gone or no longer the tenant's.
+async fn checked_access(at: &Invocation, deleted: &Owned, name: &str) -> Result<Access, Failure> {
+    let mut access = deleted.backup_access(name).await?;
+    match Location::from(access.clone()).open(&Keys::load(at, &[])?).await {
+        Ok(reader) => access.key = reader.writer_key(),
+        // The nodes keep trying, and the app's health shows it meanwhile.
+        Err(failure) if matches!(&failure.code[..], "target-unreachable" | "target-denied" | "backup") => {
+            say::warning(format!("the backups of {name} continue once their target accepts them: {}", failure.what));
+        }
+        Err(failure) => return Err(failure),
+    }
+    Ok(access)
 }
 
 async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Result<(), Failure> {

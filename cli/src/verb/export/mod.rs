@@ -13,7 +13,7 @@ use std::{
 
 use bocage_node::control::{export::Captured, recover::Survey};
 use bocage_protocol::{
-    cell::{Capture, Workload},
+    cell::{Capture, Workload, bucket::BucketRetention},
     codec,
     id::{CellId, ContentHash},
 };
@@ -100,7 +100,7 @@ impl Export {
 }
 
 async fn write(
-    &Owned { ref tenant, ref control, cell }: &Owned,
+    owned @ &Owned { ref tenant, ref control, cell }: &Owned,
     app: &str,
     file: PathBuf,
     is_retained: bool,
@@ -140,7 +140,8 @@ async fn write(
         }
         _ => (None, crate::attachments::download(control, cell, &capture.release, &coming.0).await?),
     };
-    Parts { state: &state, component, attachments }.write(tenant, &coming.0.join("bundle"), &file)?;
+    let extras = if is_retained { None } else { extras(owned).await };
+    Parts { state: &state, extras, component, attachments }.write(tenant, &coming.0.join("bundle"), &file)?;
     coming.done()?;
     let size_bytes = fs::metadata(&file).map_err(|error| Failure::io(file.display(), &error))?.len();
     let (index, time_ms, keys) = (capture.index, capture.time.0, capture.keys());
@@ -154,6 +155,19 @@ async fn write(
     }
     let exported = Exported { app: app.into(), file, index, time_ms, keys, size_bytes, left_out };
     Ok((exported, capture))
+}
+
+/// Encoded, unless the app has no added domain and only default settings. They do not hold back the data.
+async fn extras(app: &Owned) -> Option<Vec<u8>> {
+    let read = async { restore::extras(app, &restore::holder(&app.control, app.cell, None).await?).await };
+    let warn = |failure: &Failure| say::warning(format!("the export lacks its domains and budget: {}", failure.what));
+    let extras = read.await.inspect_err(warn).ok()?;
+    let has_settings = extras.settings.as_ref().is_some_and(|settings| {
+        let has_own_retention =
+            settings.bucket_retention.is_some_and(|period| period != BucketRetention::default().period);
+        settings.budget.is_some() || has_own_retention
+    });
+    (has_settings || !extras.domains.is_empty()).then(|| codec::encode(&extras).to_vec())
 }
 
 /// Where what has come lies until all has.

@@ -31,7 +31,7 @@ impl Demo {
     }
 
     /// Runs Python with `b` as the bucket of this key file.
-    fn with_bucket(&self, file: &str, bucket: &str, code: &str) -> String {
+    pub(super) fn with_bucket(&self, file: &str, bucket: &str, code: &str) -> String {
         self.python(&format!("-c \"from client import *; b = Bucket('{file}', bucket='{bucket}'); {code}\""))
     }
 

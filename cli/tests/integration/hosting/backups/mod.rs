@@ -3,6 +3,7 @@
 mod database;
 mod kinds;
 mod faults;
+mod whole;
 mod scale;
 
 use std::{

@@ -1,10 +1,11 @@
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use super::with_vault;
 use crate::{
     common::{
         faults::{DAEMON, VOLUMES},
         hedge::Demo,
-        nodes::Process,
+        nodes::{PATIENCE, Process, within},
     },
     hosting::image,
 };
@@ -47,6 +48,45 @@ fn a_small_append_to_two_gib_makes_a_small_backup() {
     let sum = mesh.sh("md5sum <out/volumes/data/noise; rm -r out theirs; bocage rm files --purge --yes >&2");
     mesh.timed("restore into three replicas", "bocage backups restore s3://vault/files");
     assert_eq!(mesh.sh("bocage exec files -- sh -c 'md5sum </www/noise'"), sum);
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_restore_of_two_gib_finishes_without_its_command_and_without_the_node_that_began_it() {
+    const VOLUME_BYTES: u64 = 2 << 30;
+    const COPY_PATIENCE: Duration = Duration::from_mins(15);
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(4);
+    let _garage = mesh.garage();
+    mesh.deploy_files(&busybox, "3 GiB", "restore.window = '0s'");
+    mesh.add_noise("noise", 2_048);
+    let checksum = "exec files -- sh -c 'md5sum </www/noise'";
+    let expected = mesh.sh(&format!("bocage {checksum}"));
+    mesh.vault("bocage backups set files s3://vault/files; bocage rm files --purge --yes");
+
+    // The command has a group of its own, by which both directions of its connections are counted.
+    let chain = "type filter hook output priority 0; meta skgid 4242 ct mark set 1; ct mark 1 counter name moved;";
+    mesh.sh(&format!("nft 'table ip cli {{ counter moved {{}}; chain out {{ {chain} }}; }}'"));
+    let node = mesh.field(0, "control");
+    let restore =
+        format!("exec setpriv --regid 4242 --clear-groups bocage --node {node} backups restore s3://vault/files");
+    let command = Process(mesh.shell(&with_vault(&restore)).spawn().unwrap());
+    let operation = || mesh.json("status files")["operation"].clone();
+    within(PATIENCE, "the operation is committed", || operation()["state"] == "copying");
+    drop(command);
+    let counted: serde_json::Value = mesh.sh("nft -j list counter ip cli moved").parse().unwrap();
+    let moved_bytes = counted["nftables"][1]["counter"]["bytes"].as_u64().unwrap();
+    println!("the command moved {moved_bytes} bytes");
+    assert!((1..VOLUME_BYTES / 100).contains(&moved_bytes));
+
+    within(PATIENCE, "a tenth is copied", || operation()["copied_bytes"].as_u64() > Some(VOLUME_BYTES / 10));
+    let runner = operation()["node_id"].clone();
+    let victim = mesh.indices().find(|node| runner == mesh.field(*node, "node_id")).unwrap();
+    mesh.burn(victim);
+    let bocage = format!("bocage --node {}", mesh.field(usize::from(victim == 0), "control"));
+    let is_done = || mesh.tries(&format!("sleep 1; {bocage} exec files -- true")).code == 0;
+    within(COPY_PATIENCE, "another node finishes the restore", is_done);
+    assert_eq!(mesh.sh(&format!("{bocage} {checksum}")), expected);
 }
 
 /// Prints the peak memory of each process, for docs/benchmarks.md. It needs 32 GiB of free disk.

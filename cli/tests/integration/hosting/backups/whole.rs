@@ -1,0 +1,126 @@
+//! What comes back with an app's data, and what the tenant is told does not match it.
+
+use std::fs;
+
+use super::with_vault;
+use crate::{
+    common::{
+        hedge::Demo,
+        nodes::{PATIENCE, within},
+    },
+    hosting::{buckets::CREATE, image},
+};
+
+const MIB: u64 = 1 << 20;
+
+impl Demo {
+    fn reserved_disk_mib(&self, app: &str) -> u64 {
+        let apps = self.ask(&format!("node apps --dir {}", self.field(0, "dir")));
+        let app = apps.as_array().unwrap().iter().find(|listed| listed["app"] == app).unwrap().clone();
+        app["reserved"]["disk_bytes"].as_u64().unwrap() / MIB
+    }
+
+    fn write_note(&self, text: &str) {
+        self.await_output(&format!("echo {text} | bocage exec files -- dd of=/www/note conv=fsync 2>&1"), "records");
+    }
+
+    fn tcp_port(&self) -> u64 {
+        let port = || self.json("status files")["addresses"][0]["port"].as_u64();
+        within(PATIENCE, "it has a port", || port().is_some());
+        port().unwrap()
+    }
+}
+
+#[test]
+fn a_bucket_over_its_size_returns_with_its_settings_and_is_reserved_once() {
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    mesh.sh(CREATE);
+    mesh.with_bucket("photos.json", "photos", "import os; b.put_object(Key='large', Body=os.urandom(24 << 20))");
+    within(PATIENCE, "the object is reserved", || mesh.reserved_disk_mib("photos") >= 128 + 20);
+    let reserved_mib = mesh.reserved_disk_mib("photos");
+    mesh.sh("bocage bucket update photos --size 2MiB; bocage bucket retention photos 30d; bocage budget photos 20 EUR");
+    mesh.vault("bocage backups set photos s3://vault/photos; bocage export photos photos.tar");
+    mesh.sh("bocage bucket rm photos --yes");
+
+    for command in ["undelete photos", "backups restore s3://vault/photos", "import photos.tar"] {
+        mesh.vault(&format!("bocage {command}"));
+        assert_eq!(mesh.with_bucket("photos.json", "photos", "print(len(b.read('large')) >> 20)"), "24\n", "{command}");
+        mesh.await_output("bocage bucket retention photos", "30 days");
+        mesh.await_output("bocage budget photos", "20");
+        within(PATIENCE, "the object is reserved", || mesh.reserved_disk_mib("photos") >= 128 + 20);
+        assert!(mesh.reserved_disk_mib("photos") < reserved_mib + 12, "{command} counts the object twice");
+        let cell = mesh.json("status photos")["cells"][0]["cell"].clone();
+        mesh.sh(&format!("bocage rm {cell} --purge --yes"));
+    }
+    // The newer apps of that name are erased.
+    mesh.sh("bocage export photos again.tar");
+}
+
+#[test]
+fn an_undeleted_app_keeps_its_port_and_deleted_volume_and_is_degraded_without_its_backups() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    let port = "tcp = [8080]";
+    mesh.deploy_files(&busybox, "16 MiB", &format!("{port}\nvolumes.old = {{ path = '/old', size = '8 MiB' }}"));
+    mesh.deploy_files(&busybox, "16 MiB", port);
+    mesh.vault("bocage volumes rm files old --yes; bocage backups set files s3://vault/files");
+    let port = mesh.tcp_port();
+
+    mesh.vault("bocage rm files --yes; rclone purge s3:vault/files");
+    let said = mesh.tries("bocage undelete files");
+    assert!(said.code == 0 && said.err.contains("files is not backed up"), "{}", said.err);
+    assert_eq!(mesh.tcp_port(), port);
+    mesh.sh("bocage undelete files --volume old");
+    mesh.await_output("bocage status files", "set backups again");
+    mesh.vault("bocage backups set files s3://vault/files");
+    mesh.await_output("bocage status files", "is healthy");
+}
+
+#[test]
+fn a_restore_names_the_release_secrets_jobs_and_bucket_that_do_not_match_and_its_advice_works() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    let shared = "bucket.name = 'photos'\ncron = [{ name = 'invoices', schedule = '0 3 * * *', path = '/note' }]";
+    mesh.sh(CREATE);
+    mesh.deploy_files(&busybox, "16 MiB", &format!("{shared}\nenv.SCHEMA = 'one'"));
+    mesh.sh("printf old | bocage secrets set files PASSWORD");
+    mesh.write_note("one");
+    mesh.vault("bocage backups set files s3://vault/files");
+    let backup = mesh.json("backups list files")["backups"][0]["id"].clone();
+    mesh.deploy_files(&busybox, "16 MiB", &format!("{shared}\nenv.SCHEMA = 'two'"));
+    mesh.sh("printf new | bocage secrets set files PASSWORD");
+    mesh.write_note("two");
+
+    let restore = format!("bocage backups restore files --backup {backup}");
+    let warned = mesh.tries(&format!("{restore} --in-place"));
+    warned.failed(2, &["changed since the backup: PASSWORD", "--with-secrets", "wrote this data", "bocage rollback"]);
+    mesh.sh(&format!("{restore} --in-place --with-secrets --yes"));
+    mesh.await_output("bocage exec files -- sh -c 'echo $PASSWORD $SCHEMA $(cat /www/note)'", "old two one");
+    let advice = warned.err.lines().find_map(|line| line.split_once("To run that one again: ")).unwrap().1;
+    mesh.sh(advice);
+    mesh.await_output("bocage exec files -- sh -c 'echo $PASSWORD $SCHEMA $(cat /www/note)'", "old one one");
+
+    let copied = mesh.tries(&format!("{restore} --name copy")).err;
+    assert!(copied.contains("jobs of files: invoices") && copied.contains("uses the bucket photos"), "{copied}");
+    mesh.sh("bocage rm copy --purge --yes");
+    let alone = mesh.tries(&with_vault(&format!("{restore} --name copy --without-jobs --without-bucket")));
+    assert!(alone.code == 0 && !alone.err.contains("warning"), "{}", alone.err);
+    assert_eq!(mesh.sh("bocage exec copy -- sh -c 'echo $PASSWORD ${AWS_SECRET_ACCESS_KEY:-none}'"), "old none\n");
+    assert!(!mesh.sh("bocage status copy").contains("invoices"));
+}
+
+#[test]
+fn secrets_that_no_key_opens_are_named_and_do_not_block_an_import() {
+    let mesh = Demo::isolated(3);
+    mesh.sh("bocage deploy $ROOT/examples/visits; bocage kv set visits a kept");
+    mesh.sh("printf old | bocage secrets set visits TOKEN");
+    mesh.sh("bocage export visits visits.tar");
+    let retired = mesh.ask("keys rotate")["retired"].clone();
+    fs::remove_file(retired.as_str().unwrap()).unwrap();
+    let said = mesh.tries("bocage import visits.tar --name again");
+    assert!(said.code == 0 && said.err.contains("comes back without them: TOKEN"), "{}", said.err);
+    assert_eq!(mesh.sh("bocage kv get again a").trim(), "kept");
+}
