@@ -16,20 +16,24 @@ impl Store {
     /// Returns writes to the first node.
     pub(super) async fn start(self, bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
         match self {
-            Self::Garage => garage(bytes, servers).await,
+            Self::Garage => {
+                let (endpoint, key) = garage(3, servers).await?;
+                Ok(Transfers::writes(&endpoint, key, bytes))
+            }
             Self::Seaweedfs => seaweedfs(bytes, servers).await,
         }
     }
 }
 
-async fn garage(bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers> {
+/// One node for each copy. Returns the address of the first, and the key of its bucket.
+pub(crate) async fn garage(copies: usize, servers: &mut Servers) -> anyhow::Result<(String, Key)> {
     let secret = blake3::hash(&getrandom::u64()?.to_be_bytes()).to_string();
-    let endpoints = [free_address()?, free_address()?, free_address()?];
+    let endpoints = (0..copies).map(|_| free_address()).collect::<anyhow::Result<Vec<_>>>()?;
     for (node, endpoint) in endpoints.iter().enumerate() {
         let rpc = free_address()?;
         let config = format!(
             "metadata_dir = 'meta-{node}'\ndata_dir = 'data-{node}'\nmetadata_fsync = true\ndata_fsync = true\n\
-             replication_factor = 3\nrpc_bind_addr = '{rpc}'\nrpc_public_addr = '{rpc}'\nrpc_secret = '{secret}'\n\
+             replication_factor = {copies}\nrpc_bind_addr = '{rpc}'\nrpc_public_addr = '{rpc}'\nrpc_secret = '{secret}'\n\
              s3_api = {{ s3_region = '{REGION}', api_bind_addr = '{endpoint}' }}"
         );
         servers.write(&format!("{node}.toml"), config)?;
@@ -46,7 +50,7 @@ async fn garage(bytes: usize, servers: &mut Servers) -> anyhow::Result<Transfers
     admin(&format!("bucket create {BUCKET}")).await?;
     admin(&format!("key import --yes {id} {secret}")).await?;
     admin(&format!("bucket allow --read --write {BUCKET} --key {id}")).await?;
-    Ok(Transfers::writes(&endpoints[0], Key { access_key_id: id, secret_access_key: secret }, bytes))
+    Ok((endpoints[0].clone(), Key { access_key_id: id, secret_access_key: secret }))
 }
 
 /// A master, three volume servers, a filer and an S3 gateway. The filer keeps the only copy of the keys.

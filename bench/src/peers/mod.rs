@@ -3,10 +3,10 @@ pub(crate) mod cases;
 pub(crate) mod load;
 pub(crate) mod s3;
 pub(crate) mod subject;
-mod servers;
+pub(crate) mod servers;
 mod web;
 mod keys;
-mod buckets;
+pub(crate) mod buckets;
 mod report;
 
 use std::{path::PathBuf, time::Duration};

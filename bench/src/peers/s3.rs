@@ -12,12 +12,12 @@ use crate::{client::Client, h2load::Responses};
 
 pub(crate) const S3_CLIENTS: usize = 8;
 pub(crate) const BUCKET: &str = "bench";
-pub(super) const REGION: &str = "us-east-1";
+pub(crate) const REGION: &str = "us-east-1";
 
 #[derive(Clone, Deserialize)]
 pub(crate) struct Key {
-    pub(super) access_key_id: String,
-    pub(super) secret_access_key: String,
+    pub(crate) access_key_id: String,
+    pub(crate) secret_access_key: String,
 }
 
 /// Each client overwrites or reads an object of its own.

@@ -13,7 +13,7 @@ use crate::process::output;
 
 const START_MAX: Duration = Duration::from_secs(30);
 
-pub(super) struct Servers {
+pub(crate) struct Servers {
     directory: tempfile::TempDir,
     running: Vec<Child>,
     /// How many of the first are left out of `pids`.
@@ -21,7 +21,7 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    pub(super) fn new() -> anyhow::Result<Self> {
+    pub(crate) fn new() -> anyhow::Result<Self> {
         Ok(Self { directory: tempfile::tempdir()?, running: Vec::new(), excluded: 0 })
     }
 

@@ -98,7 +98,14 @@ pub(super) async fn create(session: &mut Session<'_>, project: &Project, tenant:
     };
     let target = Target { app: project.name.clone(), tenant, endpoint: endpoint.clone(), client: project.number };
     let writer = Writer::start(session.cli(), target, session.setup.write_interval);
-    session.model.apps.push(App { project: project.clone(), tenant, endpoint, writer, is_excused: false });
+    session.model.apps.push(App {
+        project: project.clone(),
+        tenant,
+        endpoint,
+        writer,
+        is_excused: false,
+        backups: None,
+    });
     Ok(true)
 }
 

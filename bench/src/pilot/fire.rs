@@ -196,7 +196,8 @@ impl Options {
             nodes: self.nodes,
             offer: self.offer()?,
             databases_max: None,
-            own_disks: false,
+            with_faults: false,
+            with_backups: false,
             write_interval: Duration::from_millis(self.write_interval_ms),
             slack: 1,
         })

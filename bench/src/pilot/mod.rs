@@ -8,6 +8,7 @@ mod operations;
 mod checks;
 mod plants;
 mod booking;
+mod backups;
 mod settling;
 mod report;
 mod workload;
@@ -101,7 +102,8 @@ async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64
         nodes: options.nodes,
         offer: Offer::of_memory(options.memory_mib),
         databases_max: options.databases,
-        own_disks: true,
+        with_faults: true,
+        with_backups: options.needs_backups(),
         write_interval: Duration::from_millis(options.write_interval_ms),
         slack: options.slack,
     };
@@ -155,6 +157,7 @@ async fn run_steps(
     }
     let verify = async |session: &mut Session<'_>| {
         checks::durability::check_everything(session).await;
+        checks::recall::verify_all(session).await?;
         checks::hygiene::check_growth(session, &baseline).await
     };
     session.step("Verify all data", verify).await
@@ -167,10 +170,20 @@ async fn book(session: &mut Session<'_>) -> anyhow::Result<()> {
     }
     booking::fill(session).await?;
     ensure!(session.model.of_kind(Kind::Sqlite).next().is_some(), "no SQLite database fits: raise --memory-mib");
+    if session.setup.with_backups {
+        backups::set_first(session).await?;
+    }
     checks::availability::require_reserves(session).await
 }
 
 impl Options {
+    fn needs_backups(&self) -> bool {
+        match self.plant {
+            Some(plant) => plant == Plant::LocalPrune,
+            None => operations::chosen(&self.operations).any(|operation| operation.needs_backups()),
+        }
+    }
+
     fn replay(&self, bocage: &Bocage, seed: u64, steps: usize) -> String {
         let Self { nodes, memory_mib, write_interval_ms, slack, .. } = self;
         let choice = match self.plant {

@@ -1,5 +1,5 @@
 //! What must be true of the mesh, given the operations so far.
-use std::time::Instant;
+use std::{collections::BTreeSet, time::Instant};
 
 use anyhow::Context as _;
 
@@ -26,6 +26,8 @@ pub(super) struct App {
     pub(super) writer: Writer,
     /// It suffers a fault that it was not promised to survive, and may be down until that ends.
     pub(super) is_excused: bool,
+    /// The ids of all backups that were ever listed, none of which is old enough to expire. `None` if backups are off.
+    pub(super) backups: Option<BTreeSet<String>>,
 }
 
 pub(super) struct DeletedApp {
@@ -53,6 +55,17 @@ impl Model {
 
     pub(super) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &App> {
         self.serving().filter(move |app| app.project.kind == kind)
+    }
+
+    pub(super) fn backed_up(&self) -> impl Iterator<Item = &App> {
+        self.serving().filter(|app| app.backups.is_some())
+    }
+
+    /// Stops the app's writer, and expects the app to stay away.
+    pub(super) fn delete(&mut self, name: &str) {
+        for App { project, tenant, endpoint, .. } in self.apps.extract_if(.., |app| app.name() == name) {
+            self.deleted.push(DeletedApp { name: project.name, tenant, endpoint });
+        }
     }
 
     pub(super) fn next_number(&self) -> usize {

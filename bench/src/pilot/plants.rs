@@ -2,16 +2,19 @@
 use std::{fmt, time::Duration};
 
 use anyhow::Context as _;
+use bytes::Bytes;
 use clap::ValueEnum;
+use http::Method;
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
+    backups,
     checks::availability::{Allowance, RESTART_MAX},
     operations::{failure, kill_node},
     session::Session,
     settling::await_service,
-    workload::{Kind, LEDGER_PATH},
+    workload::{Kind, LEDGER_PATH, bucket::Bucket},
 };
 
 /// Long enough for several writes to be acknowledged, or for a changed offer to spread.
@@ -25,6 +28,8 @@ pub(super) enum Plant {
     FalseHealthy,
     /// Withdraw the other nodes' offers between the promise of a failover and the death of a node
     MissingReserve,
+    /// Delete from the backup target what a prune by a clock that is 40 days ahead would
+    LocalPrune,
 }
 
 impl Plant {
@@ -34,6 +39,7 @@ impl Plant {
             Self::LostWrite => roll_back(session, &name).await,
             Self::FalseHealthy => remove_handler(session, &name).await,
             Self::MissingReserve => kill_without_room(session, &name).await,
+            Self::LocalPrune => prune_early(session, &name).await,
         }
     }
 }
@@ -61,6 +67,22 @@ async fn kill_without_room(session: &mut Session<'_>, name: &str) -> anyhow::Res
     }
     sleep(PLANT_DELAY).await;
     kill_node::kill(session, victim)
+}
+
+/// No flag or fault makes the product do this, so the pilot deletes the objects itself.
+async fn prune_early(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
+    backups::make(session, session.model.app(name)?).await?;
+    let vault = session.vault()?;
+    let bucket = Bucket(vault.key.clone());
+    let mut expired = bucket.keys(&vault.address, &format!("{name}/backups/")).await?;
+    // The newest backup always stays.
+    expired.pop();
+    expired.extend(bucket.keys(&vault.address, &format!("{name}/journal/")).await?);
+    for object in expired {
+        session.cli().journal.comment(format!("DELETE {object}"));
+        bucket.request(&vault.address, Method::DELETE, &object, Bytes::new()).await?;
+    }
+    Ok(())
 }
 
 impl fmt::Display for Plant {

@@ -14,7 +14,7 @@ use super::{
         availability::{Allowance, PAUSE_MAX},
         hygiene::LogReader,
     },
-    harness::{cli::Cli, mesh::Mesh, retry, status::Status},
+    harness::{cli::Cli, mesh::Mesh, retry, status::Status, vault::Vault},
     model::{App, Model},
     settling,
     workload::project::Images,
@@ -30,7 +30,9 @@ pub(super) struct Setup {
     pub(super) offer: Offer,
     /// Booking stops at this many `SQLite` databases, even if more fit.
     pub(super) databases_max: Option<usize>,
-    pub(super) own_disks: bool,
+    /// Whether disks can be filled and clocks set.
+    pub(super) with_faults: bool,
+    pub(super) with_backups: bool,
     pub(super) write_interval: Duration,
     pub(super) slack: u32,
 }
@@ -39,6 +41,7 @@ pub(super) struct Session<'a> {
     /// First, so that the writers stop before the mesh does.
     pub(super) model: Model,
     pub(super) mesh: Mesh,
+    vault: Option<Vault>,
     pub(super) images: &'a Images,
     pub(super) setup: Setup,
     pub(super) step: Step,
@@ -57,9 +60,19 @@ pub(super) struct Step {
 
 impl<'a> Session<'a> {
     pub(super) async fn start(bocage: &Bocage, images: &'a Images, setup: Setup) -> anyhow::Result<Self> {
-        let mesh = Mesh::start(bocage, setup.nodes, setup.own_disks)?;
+        let vault = if setup.with_backups { Some(Vault::start().await?) } else { None };
+        let environment = vault.as_ref().map(Vault::environment).unwrap_or_default();
+        let mesh = Mesh::start(bocage, setup.nodes, setup.with_faults, environment)?;
         booking::set_offers(&mesh, setup.offer).await?;
-        Ok(Self { model: Model::default(), mesh, images, setup, step: Step::new(false), logs: LogReader::default() })
+        Ok(Self {
+            model: Model::default(),
+            mesh,
+            vault,
+            images,
+            setup,
+            step: Step::new(false),
+            logs: LogReader::default(),
+        })
     }
 
     /// Runs an action, lets the mesh settle, and runs the checks.
@@ -86,6 +99,10 @@ impl<'a> Session<'a> {
 
     pub(super) fn cli(&self) -> &Cli {
         &self.mesh.cli
+    }
+
+    pub(super) fn vault(&self) -> anyhow::Result<&Vault> {
+        self.vault.as_ref().context("this run has no backup target")
     }
 
     /// Lets an app pause for longer than the others during this step.

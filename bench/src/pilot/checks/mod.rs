@@ -2,6 +2,7 @@
 pub(super) mod durability;
 pub(super) mod availability;
 pub(super) mod truth;
+pub(super) mod recall;
 pub(super) mod completion;
 pub(super) mod hygiene;
 
@@ -17,6 +18,7 @@ pub(super) enum Property {
     Durability,
     Availability,
     Truth,
+    Recall,
     Completion,
     Hygiene,
 }
@@ -32,6 +34,7 @@ pub(super) async fn run(session: &mut Session<'_>, window: &Range<Instant>) {
     availability::check(session, window);
     truth::check(session, window);
     durability::check(session).await;
+    recall::check(session).await;
     completion::check(session).await;
     hygiene::check(session);
 }

@@ -23,10 +23,19 @@ pub(crate) struct Tenant(&'static str);
 
 pub(crate) const TENANTS: [Tenant; 3] = [Tenant("ada"), Tenant("ben"), Tenant("cleo")];
 
+impl Tenant {
+    /// Below the pilot's home. Its retired keys and its recovery kit have names that begin like this one.
+    pub(crate) fn key_file(self) -> String {
+        format!("{}.key", self.0)
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct Cli {
     binary: PathBuf,
     home: PathBuf,
+    /// Of every `bocage` process, the nodes' included.
+    environment: Vec<(&'static str, String)>,
     pub(crate) journal: Journal,
     /// The nodes that clients use. They avoid a dead node, as DNS or a load balancer would make them.
     entrances: Arc<Mutex<Vec<Node>>>,
@@ -46,8 +55,12 @@ pub(crate) struct Failure {
 }
 
 impl Cli {
-    pub(super) fn new(binary: &Path, home: &Path) -> Self {
-        Self { binary: binary.to_owned(), home: home.to_owned(), journal: Journal::new(), entrances: Arc::default() }
+    pub(super) fn new(binary: &Path, home: &Path, environment: Vec<(&'static str, String)>) -> Self {
+        let journal = Journal::new();
+        for (name, value) in &environment {
+            journal.command(format!("export {name}={value}"));
+        }
+        Self { binary: binary.to_owned(), home: home.to_owned(), environment, journal, entrances: Arc::default() }
     }
 
     pub(crate) fn home(&self) -> &Path {
@@ -55,7 +68,7 @@ impl Cli {
     }
 
     pub(crate) fn tenant(&self, tenant: Tenant, arguments: &[&str]) -> Invocation<'_> {
-        let key = format!("{}.key", tenant.0);
+        let key = tenant.key_file();
         let node = self.entrance(TENANTS.iter().take_while(|other| **other != tenant).count());
         self.invocation(&[&["--key", &key, "--node", &node.control], arguments].concat())
     }
@@ -74,18 +87,22 @@ impl Cli {
         *self.entrances.lock().expect("no thread panics with the entrances") = nodes;
     }
 
-    /// Runs another program, and records it in the journal.
-    pub(crate) async fn tool(&self, program: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    /// Runs another program, records it in the journal, and returns its standard output.
+    pub(crate) async fn tool(&self, program: &str, arguments: &[&str]) -> anyhow::Result<String> {
         let line = shell_line(program, arguments.iter().copied());
         self.journal.command(line.clone());
         let output = Command::new(program).args(arguments).current_dir(&self.home).output().await?;
         anyhow::ensure!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        Ok(())
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
+    pub(super) fn environment(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.environment.iter().map(|(name, value)| (*name, value.as_str()))
     }
 
     pub(super) fn command(&self) -> std::process::Command {
         let mut command = typed(std::process::Command::new(&self.binary), &self.home, &[]);
-        command.current_dir(&self.home);
+        command.current_dir(&self.home).envs(self.environment());
         command
     }
 

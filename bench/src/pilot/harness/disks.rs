@@ -72,11 +72,11 @@ impl Disk {
     pub(crate) async fn fill(self, cli: &Cli, node: &Node, bytes_left: u64) -> anyhow::Result<()> {
         let space = statvfs(&cli.home().join(self.root(node)))?;
         let bytes = (space.blocks_available() * space.fragment_size()).saturating_sub(bytes_left);
-        cli.tool("fallocate", &["--length", &bytes.to_string(), &self.filler(node)]).await
+        cli.tool("fallocate", &["--length", &bytes.to_string(), &self.filler(node)]).await.map(drop)
     }
 
     pub(crate) async fn free(self, cli: &Cli, node: &Node) -> anyhow::Result<()> {
-        cli.tool("rm", &[&self.filler(node)]).await
+        cli.tool("rm", &[&self.filler(node)]).await.map(drop)
     }
 
     fn filler(self, node: &Node) -> String {

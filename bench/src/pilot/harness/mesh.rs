@@ -34,6 +34,8 @@ use crate::{
 };
 
 const START_MAX: Duration = Duration::from_mins(1);
+/// In a node's directory. The daemon reads its clock's offset from it, if `BOCAGE_CLOCK_FAULTS` names it.
+const CLOCK_FILE: &str = "clock.toml";
 
 /// The processes of a node, in the order in which they start. Pods end with the runner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,11 +58,17 @@ pub(crate) struct Mesh {
 }
 
 impl Mesh {
-    /// With `own_disks`, each node gets disks that [`Disk::fill`] can fill.
-    pub(crate) fn start(bocage: &Bocage, nodes: usize, own_disks: bool) -> anyhow::Result<Self> {
+    /// With `with_faults`, each node gets disks that [`Disk::fill`] can fill, and a clock that can be set.
+    pub(crate) fn start(
+        bocage: &Bocage,
+        nodes: usize,
+        with_faults: bool,
+        mut environment: Vec<(&'static str, String)>,
+    ) -> anyhow::Result<Self> {
         disks::enter_mount_namespace()?;
         let demo = bocage.demo_of(&["--bare", "--operators", &nodes.to_string()])?;
-        let cli = Cli::new(&bocage.path().canonicalize()?, demo.home());
+        environment.extend(with_faults.then(|| ("BOCAGE_CLOCK_FAULTS", CLOCK_FILE.to_owned())));
+        let cli = Cli::new(&bocage.path().canonicalize()?, demo.home(), environment);
         cli.journal.command(format!("bocage demo --detach --bare --operators {nodes} --dir demo"));
         cli.set_entrances(demo.said.nodes.clone());
         let mut mesh = Self { cli, pids: BTreeMap::new(), mounts: Mounts::default(), port_claims: Vec::new(), demo };
@@ -68,7 +76,7 @@ impl Mesh {
             mesh.port_claims.extend(claim_ports(node)?);
         }
         mesh.adopt(&mesh.demo.said.clone())?;
-        if own_disks {
+        if with_faults {
             mesh.add_disks()?;
         }
         Ok(mesh)
@@ -98,7 +106,7 @@ impl Mesh {
 
     /// Kills all of a node's processes, as a power cut would.
     pub(crate) fn kill(&self, node: &Node) -> anyhow::Result<()> {
-        self.cli.set_entrances(self.nodes().iter().filter(|other| other.operator != node.operator).cloned().collect());
+        self.close_entrance(node);
         // The daemon goes first, so that it cannot report the others' deaths.
         PROCESSES.into_iter().rev().try_for_each(|process| self.signal(node, process, Signal::SIGKILL))
     }
@@ -113,6 +121,20 @@ impl Mesh {
             }
         }
         Ok(())
+    }
+
+    /// Makes the daemon's wall clock run this far ahead. The machine's clock stays as it is.
+    pub(crate) fn set_clock(&self, node: &Node, ahead_ms: i64) -> anyhow::Result<()> {
+        let setting = format!("ahead_ms = {ahead_ms}");
+        self.cli.journal.command(format!("echo '{setting}' > demo/{}/{CLOCK_FILE}", node.operator));
+        let unfinished = node.dir.join(CLOCK_FILE).with_extension("new");
+        fs::write(&unfinished, setting)?;
+        Ok(fs::rename(unfinished, node.dir.join(CLOCK_FILE))?)
+    }
+
+    /// Sends clients to the other nodes.
+    pub(crate) fn close_entrance(&self, node: &Node) {
+        self.cli.set_entrances(self.nodes().iter().filter(|other| other.operator != node.operator).cloned().collect());
     }
 
     /// Lets clients use every node again.
@@ -130,6 +152,7 @@ impl Mesh {
         let log = File::options().append(true).open(process.log(node))?;
         let mut command = Command::new(self.demo.binary());
         command.args(&arguments).args(["--color", "never"]).env_remove("BOCAGE_NODE").env_remove("BOCAGE_KEY");
+        command.envs(self.cli.environment());
         command.stdin(std::process::Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
         // Tokio reaps the child.
         let child = tokio::process::Command::from(command).spawn()?;
@@ -156,7 +179,8 @@ impl Mesh {
             self.mounts.add(self.demo.home(), node, Disk::Volumes)?;
             self.mounts.add(self.demo.home(), node, Disk::Buckets)?;
         }
-        let resumed = self.demo.run(&["demo", "--detach", "--bare", "--dir", &directory])?;
+        let resumed = output(self.cli.command().args(["demo", "--detach", "--bare", "--dir", &directory]))?;
+        let resumed: serde_json::Value = serde_json::from_str(&resumed)?;
         self.adopt(&Said { nodes: serde_json::from_value(resumed["nodes"].clone())?, app: crate::demo::App::default() })
     }
 

@@ -1,8 +1,9 @@
-//! A mesh of real daemons, and the means to drive it from outside: the CLI, signals and disks.
+//! A mesh of real daemons, and the means to drive it from outside: the CLI, signals, disks and a backup target.
 pub(super) mod mesh;
 pub(super) mod cli;
 pub(super) mod status;
 pub(super) mod disks;
+pub(super) mod vault;
 pub(super) mod journal;
 pub(super) mod interrupts;
 

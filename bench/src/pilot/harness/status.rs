@@ -23,6 +23,8 @@ pub(crate) struct Health {
 
 #[derive(Debug, Deserialize)]
 struct Cell {
+    #[serde(rename = "cell")]
+    id: String,
     grade: String,
     replicas: Vec<Replica>,
 }
@@ -55,6 +57,11 @@ struct Failover {
 impl Status {
     pub(crate) fn is_healthy(&self) -> bool {
         self.health.state == "healthy"
+    }
+
+    /// It tells the app from deleted ones of the same name.
+    pub(crate) fn cell(&self) -> Option<&str> {
+        self.cells.first().map(|cell| &*cell.id)
     }
 
     /// The operators that run an instance.
@@ -107,7 +114,7 @@ mod tests {
             nodes.iter().zip(copies).map(|(node, state)| json!({ "node_id": node, "state": state })).collect();
         let document = json!({
             "health": { "state": "healthy", "summary": "" },
-            "cells": [{ "grade": grade, "replicas": replicas }],
+            "cells": [{ "cell": "a", "grade": grade, "replicas": replicas }],
             "instances": [],
             "copies": copies,
             "failover": failover,

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use super::Operation;
 use crate::{
     pilot::{
-        model::{App, DeletedApp, Model},
+        model::{App, Model},
         session::Session,
         workload::Kind,
     },
@@ -28,17 +28,20 @@ impl Operation for Delete {
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let app = random.choose(session.model.of_kind(Kind::Sqlite)).context("no database runs")?;
         let name = app.name().to_owned();
-        let App { tenant, endpoint, .. } = app;
-        let deleted = DeletedApp { name: name.clone(), tenant: *tenant, endpoint: endpoint.clone() };
-
-        let mut arguments = vec!["rm", &name, "--yes"];
         // A purge reports a member that it cannot reach as a failure.
         if random.below(2) == 0 && session.model.dead.is_none() {
-            arguments.push("--purge");
+            purge(session, app).await?;
+        } else {
+            session.cli().tenant(app.tenant, &["rm", &name, "--yes"]).run().await?;
         }
-        session.cli().tenant(deleted.tenant, &arguments).run().await?;
-        session.model.apps.retain(|app| app.name() != name);
-        session.model.deleted.push(deleted);
+        session.model.delete(&name);
         Ok(())
     }
+}
+
+/// By its cell, because the original of an undeleted app has the same name.
+pub(super) async fn purge(session: &Session<'_>, app: &App) -> anyhow::Result<()> {
+    let status = session.status(app).await?;
+    let cell = status.cell().context("the status names no cell")?;
+    session.cli().tenant(app.tenant, &["rm", cell, "--purge", "--yes"]).run().await.map(drop)
 }

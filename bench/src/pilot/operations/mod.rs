@@ -11,7 +11,15 @@ mod service_fault;
 mod fill_followers;
 mod fill_bucket;
 mod noisy_neighbour;
+mod back_up;
+mod unpack;
+mod restore;
+mod restore_in_place;
+mod change_key;
+mod wrong_clock;
+mod target_fault;
 pub(super) mod failure;
+mod interruption;
 
 use async_trait::async_trait;
 
@@ -33,6 +41,15 @@ pub(super) const ALL: &[&dyn Operation] = &[
     &fill_followers::FillFollowers,
     &fill_bucket::FillBucket,
     &noisy_neighbour::NoisyNeighbour,
+    &back_up::BackUp,
+    &unpack::Unpack,
+    &restore::Restore,
+    &restore_in_place::RestoreInPlace,
+    &change_key::ChangeKey::Rotate,
+    &change_key::ChangeKey::Recover,
+    &wrong_clock::WrongClock,
+    &target_fault::TargetFault::Slow,
+    &target_fault::TargetFault::Failing,
 ];
 
 #[async_trait(?Send)]
@@ -42,8 +59,18 @@ pub(super) trait Operation {
     /// The precondition.
     fn applies(&self, model: &Model) -> bool;
 
+    /// A run has a backup target only if one of its operations needs it.
+    fn needs_backups(&self) -> bool {
+        false
+    }
+
     /// Acts on the mesh, changes the model to match, and allows the outages that it may cause.
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()>;
+}
+
+/// No names means all operations.
+pub(super) fn chosen(names: &[String]) -> impl Iterator<Item = &'static dyn Operation> {
+    ALL.iter().copied().filter(|operation| names.is_empty() || names.iter().any(|name| name == operation.name()))
 }
 
 /// Deals operations in a seeded order, each once before any comes again, so that a short run has many kinds.
@@ -54,14 +81,8 @@ pub(super) struct Deck {
 }
 
 impl Deck {
-    /// No names means all operations.
     pub(super) fn new(seed: u64, names: &[String]) -> Self {
-        let is_chosen = |operation: &&dyn Operation| names.is_empty() || names.iter().any(|it| it == operation.name());
-        Self {
-            operations: ALL.iter().copied().filter(is_chosen).collect(),
-            cards: Vec::new(),
-            random: Random::new(seed),
-        }
+        Self { operations: chosen(names).collect(), cards: Vec::new(), random: Random::new(seed) }
     }
 
     /// The first card that applies, from a new deck if there is none. `None` if no operation applies.

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 
 use super::{Operation, failure};
 use crate::{
+    demo::Node,
     pilot::{
         checks::{Property, availability::RESTART_MAX},
         harness::retry,
@@ -35,7 +36,11 @@ pub(crate) async fn revive(session: &mut Session<'_>) -> anyhow::Result<()> {
     let node = session.model.dead.take().context("no node is dead")?;
     session.mesh.restart(&node).await?;
     failure::end(session);
-    // Its edge needs to learn where the apps run now, before clients are sent there.
+    reopen(session, &node).await
+}
+
+/// Sends clients to the node again, once its edge has learnt where the apps run.
+pub(super) async fn reopen(session: &Session<'_>, node: &Node) -> anyhow::Result<()> {
     for app in session.model.serving() {
         let serves = async || {
             app.endpoint.release(&node.edge).await?;

@@ -52,20 +52,24 @@ impl Bucket {
         Client::new(edge, edge).ask(method, &target, None, body).await
     }
 
-    async fn list(&self, edge: &str) -> anyhow::Result<BTreeSet<u64>> {
-        let mut rows = BTreeSet::new();
+    /// In order. They and the prefix may have no character that needs escaping, other than a slash.
+    pub(crate) async fn keys(&self, edge: &str, prefix: &str) -> anyhow::Result<Vec<String>> {
+        let mut keys: Vec<String> = Vec::new();
         loop {
-            let after = rows.last().map_or(PREFIX.to_owned(), |row| name(*row));
-            let query = format!("&list-type=2&prefix={PREFIX}&start-after={after}");
+            let after = keys.last().map_or(prefix, String::as_str);
+            let query = format!("&list-type=2&prefix={prefix}&start-after={after}").replace('/', "%2F");
             let response = Client::new(edge, edge).get(&self.0.presign(&Method::GET, edge, "", &query)).await?;
             let page = String::from_utf8(successful(response)?.into())?;
-            for entry in page.split(&format!("<Key>{PREFIX}")).skip(1) {
-                rows.insert(entry.split('<').next().unwrap_or_default().parse()?);
-            }
+            keys.extend(page.split("<Key>").skip(1).filter_map(|entry| entry.split('<').next()).map(str::to_owned));
             if !page.contains("<IsTruncated>true") {
-                return Ok(rows);
+                return Ok(keys);
             }
         }
+    }
+
+    async fn list(&self, edge: &str) -> anyhow::Result<BTreeSet<u64>> {
+        let keys = self.keys(edge, PREFIX).await?;
+        Ok(keys.iter().map(|key| key.trim_start_matches(PREFIX).parse()).collect::<Result<_, _>>()?)
     }
 }
 

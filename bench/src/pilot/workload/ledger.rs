@@ -36,6 +36,12 @@ impl Ledger {
             Write::Delete(row) => self.deleted.insert(row),
         };
     }
+
+    /// The app now has exactly these rows, so every other row that was ever written must stay away.
+    pub(super) fn restore(&mut self, rows: BTreeSet<u64>) {
+        self.deleted = (1..=self.writes).filter(|row| !rows.contains(row)).collect();
+        self.present = rows;
+    }
 }
 
 #[cfg(test)]

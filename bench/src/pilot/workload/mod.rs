@@ -2,6 +2,7 @@
 pub(super) mod writer;
 pub(super) mod ledger;
 pub(super) mod history;
+pub(super) mod timeline;
 pub(super) mod project;
 pub(super) mod bucket;
 

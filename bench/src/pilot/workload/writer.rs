@@ -1,5 +1,6 @@
 //! The client that writes to one app for as long as it exists, and asks `status` about it during long outages.
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard},
     time::{Duration, Instant},
 };
@@ -10,7 +11,12 @@ use tokio::{
     time::{sleep, sleep_until},
 };
 
-use super::{Endpoint, history::History, ledger::Ledger};
+use super::{
+    Endpoint,
+    history::History,
+    ledger::{Ledger, Write},
+    timeline::{Timeline, now_ms},
+};
 use crate::pilot::{
     checks::truth::HEALTHY_OUTAGE_MAX,
     harness::{
@@ -22,6 +28,7 @@ use crate::pilot::{
 /// A write that hangs is joined by another after this long, so that a timeout does not lengthen the measured outage.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
+const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Stops when it is dropped.
 pub(crate) struct Writer {
@@ -32,6 +39,9 @@ pub(crate) struct Writer {
 pub(crate) struct Record {
     pub(crate) ledger: Ledger,
     pub(crate) history: History,
+    pub(crate) timeline: Timeline,
+    is_paused: bool,
+    in_flight: usize,
 }
 
 pub(crate) struct Target {
@@ -47,7 +57,13 @@ struct Shared(Arc<Mutex<Record>>);
 
 impl Writer {
     pub(crate) fn start(cli: &Cli, target: Target, interval: Duration) -> Self {
-        let record = Record { ledger: Ledger::default(), history: History::new(Instant::now(), interval) };
+        let record = Record {
+            ledger: Ledger::default(),
+            history: History::new(Instant::now(), interval),
+            timeline: Timeline::new(),
+            is_paused: false,
+            in_flight: 0,
+        };
         let record = Shared(Arc::new(Mutex::new(record)));
         let mut tasks = JoinSet::new();
         tasks.spawn(watch(cli.clone(), target.app.clone(), target.tenant, record.clone()));
@@ -57,6 +73,37 @@ impl Writer {
 
     pub(crate) fn record(&self) -> MutexGuard<'_, Record> {
         self.record.lock()
+    }
+
+    /// Stops writing before a restore, and waits for the writes that are under way.
+    pub(crate) async fn pause(&self) {
+        self.record().is_paused = true;
+        while self.record().in_flight > 0 {
+            sleep(PAUSE_POLL_INTERVAL).await;
+        }
+        self.record().timeline.end_era(now_ms());
+    }
+
+    /// Goes on from the rows that the restore has brought back.
+    pub(crate) fn resume(&self, rows: BTreeSet<u64>) {
+        let mut record = self.record();
+        record.ledger.restore(rows.clone());
+        record.timeline.begin_era(now_ms(), rows);
+        record.history.excuse_until(Instant::now());
+        record.is_paused = false;
+    }
+}
+
+impl Record {
+    /// `None` while the writer is paused.
+    fn begin_write(&mut self) -> Option<Write> {
+        if self.is_paused {
+            return None;
+        }
+        let write = self.ledger.begin();
+        self.timeline.send(write, now_ms());
+        self.in_flight += 1;
+        Some(write)
     }
 }
 
@@ -81,12 +128,14 @@ async fn write_forever(cli: Cli, target: Target, interval: Duration, record: Sha
 }
 
 async fn write_once(cli: &Cli, target: &Target, record: &Shared) {
-    let write = record.lock().ledger.begin();
+    let Some(write) = record.lock().begin_write() else { return };
     let sent = Instant::now();
     let result = target.endpoint.write(&cli.entrance(target.client).edge, write).await;
     let mut record = record.lock();
+    record.in_flight -= 1;
     match result {
         Ok(()) => {
+            record.timeline.acknowledge(write, now_ms());
             record.ledger.acknowledge(write);
             record.history.record(sent..Instant::now());
         }
@@ -99,7 +148,7 @@ async fn watch(cli: Cli, app: String, tenant: Tenant, record: Shared) {
         sleep(STATUS_INTERVAL).await;
         let asked = Instant::now();
         let silence = record.lock().history.silence_around(asked, asked);
-        if asked - silence.start < HEALTHY_OUTAGE_MAX {
+        if asked - silence.start < HEALTHY_OUTAGE_MAX || record.lock().is_paused {
             continue;
         }
         let status = cli.tenant(tenant, &["status", &app, "--allow-stale"]).query::<Status>().await;
