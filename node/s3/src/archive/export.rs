@@ -45,10 +45,11 @@ impl Export {
         Ok(self.read(index))
     }
 
-    /// Open multipart uploads are left out. So are versions whose content is lost, which the last entry names.
+    /// Open multipart uploads are left out. So are versions whose content or page of the index is lost, which the last
+    /// entry names.
     #[must_use]
     pub fn read(self, index: Rows) -> Reader {
-        let index = Client::new(Arc::new(Index::captured(index.into(), self.replica.page_reader())), "");
+        let index = Arc::new(Index::captured(index.into(), self.replica.page_reader()).skipping_lost_pages());
         bridge::produce(move |output| {
             let (mut tar, mut missing) = (Tar::new(output), Missing::default());
             scan::<Root>(&index, Row::root()).try_for_each(|root| root?.1.check().map(drop).map_err(to_io))?;
@@ -64,7 +65,7 @@ impl Export {
     fn bucket(
         &self,
         tar: &mut Tar<'_>,
-        index: &Client,
+        index: &Arc<Index>,
         name: &str,
         bucket: Bucket,
         missing: &mut Missing,
@@ -74,6 +75,7 @@ impl Export {
         let documents = documents.iter().map(|(kind, text)| (*kind, String::from_utf8_lossy(&text.0).into())).collect();
         let settings = Settings { format, name: name.into(), versioning, is_public, documents };
         record(tar, &format!("{name}/bucket.json"), &Record::Bucket(settings))?;
+        let mut previous: Option<String> = None;
         for head in scan::<Head>(index, Row::head(name, "")) {
             let (key, Head { object: newest, .. }) = head?;
             let key = &key;
@@ -81,8 +83,17 @@ impl Export {
             for (_, object) in older.into_iter().rev().filter(|it| it.1.sequence < newest.sequence) {
                 self.version(tar, name, key, object, false, missing)?;
             }
+            if index.take_skipped() {
+                missing.add_unlisted(name, previous.as_deref());
+            }
             let is_directory = scan::<Head>(index, Row::head(name, &format!("{key}/"))).next().transpose()?.is_some();
+            // That looked ahead. The scan of the heads will reach a page that it skipped.
+            index.take_skipped();
             self.version(tar, name, key, newest, is_path(key) && !is_directory, missing)?;
+            previous = Some(key.clone());
+        }
+        if index.take_skipped() {
+            missing.add_unlisted(name, previous.as_deref());
         }
         Ok(())
     }
@@ -194,8 +205,8 @@ impl Read for Chunks<'_> {
     }
 }
 
-fn scan<T: Stored>(index: &Client, prefix: Row) -> impl Iterator<Item = io::Result<(String, T)>> {
-    let mut rows = index.scan(prefix, None);
+fn scan<T: Stored>(index: &Arc<Index>, prefix: Row) -> impl Iterator<Item = io::Result<(String, T)>> {
+    let mut rows = Client::new(index.clone(), "").scan(prefix, None);
     std::iter::from_fn(move || bridge::wait(async { rows.next().await.map_err(to_io) }).transpose())
 }
 

@@ -1,4 +1,4 @@
-//! The versions that an archive lacks because their content is lost, and how the readers of an archive learn of them.
+//! The versions that an archive lacks because they are lost, and how the readers of an archive learn of them.
 
 use std::fmt;
 
@@ -16,6 +16,8 @@ const BLOCK_BYTES: usize = 512;
 pub struct Missing {
     count: u64,
     versions: Vec<Named>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unlisted: Vec<Unlisted>,
     #[serde(skip)]
     named_bytes: usize,
 }
@@ -27,7 +29,21 @@ struct Named {
     version_id: Option<String>,
 }
 
+/// A bucket that has lost pages of its index, so that the keys in them are unknown.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Unlisted {
+    bucket: String,
+    /// The archive is complete up to this key.
+    after: Option<String>,
+}
+
 impl Missing {
+    pub(super) fn add_unlisted(&mut self, bucket: &str, after: Option<&str>) {
+        if self.unlisted.last().is_none_or(|last| last.bucket != bucket) {
+            self.unlisted.push(Unlisted { bucket: bucket.into(), after: after.map(str::to_owned) });
+        }
+    }
+
     pub(super) fn add(&mut self, bucket: &str, key: &str, version_id: Option<String>) {
         let named = Named { bucket: bucket.into(), key: key.into(), version_id };
         self.count += 1;
@@ -38,14 +54,30 @@ impl Missing {
     }
 
     pub(super) const fn is_empty(&self) -> bool {
-        self.count == 0
+        self.count == 0 && self.unlisted.is_empty()
     }
 }
 
 /// One line, such as `2 objects that no node could read: "photos/a", "photos/b"`.
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} object{} that no node could read", self.count, if self.count == 1 { "" } else { "s" })?;
+        let mut separator = "";
+        for Unlisted { bucket, after } in &self.unlisted {
+            write!(f, "{separator}the objects in a lost part of the index of {bucket:?}")?;
+            if let Some(key) = after {
+                write!(f, " (after {key:?})")?;
+            }
+            separator = ", and ";
+        }
+        if self.count == 0 {
+            return Ok(());
+        }
+        write!(
+            f,
+            "{separator}{} object{} that no node could read",
+            self.count,
+            if self.count == 1 { "" } else { "s" }
+        )?;
         for (number, Named { bucket, key, version_id }) in self.versions.iter().enumerate() {
             write!(f, "{} {:?}", if number == 0 { ":" } else { "," }, format!("{bucket}/{key}"))?;
             if let Some(id) = version_id {

@@ -73,6 +73,11 @@ impl Index {
         self.has_skipped.as_ref().is_some_and(|it| it.load(Relaxed))
     }
 
+    /// Like [`Self::has_skipped`], since the last call.
+    pub(crate) fn take_skipped(&self) -> bool {
+        self.has_skipped.as_ref().is_some_and(|it| it.swap(false, Relaxed))
+    }
+
     pub(crate) async fn query(&self, seen: Option<u64>, query: Query) -> Result<Reply> {
         match query {
             Query::Get(rows) => {

@@ -44,7 +44,7 @@ pub(super) async fn missing(archive: &[u8]) -> Option<String> {
 }
 
 /// Overwrites the stored copies of the chunk that contains `content`.
-fn destroy(dir: &std::path::Path, content: &[u8]) {
+pub(super) fn destroy(dir: &std::path::Path, content: &[u8]) {
     let packs = (0..3).flat_map(|node| fs::read_dir(dir.join(format!("{node}/packs"))).unwrap());
     let mut copies = 0;
     for path in packs.map(|pack| pack.unwrap().path()) {

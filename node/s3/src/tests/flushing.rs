@@ -2,10 +2,14 @@
 
 use tokio::time::timeout;
 
-use super::{history::archive, *};
+use super::{
+    archive::{destroy, missing},
+    history::archive,
+    *,
+};
 use crate::{
     Filling,
-    index::{Found, Reader, SCAN_CACHE_BYTES_MAX, key_of},
+    index::{Found, Reader, SCAN_CACHE_BYTES_MAX, key_of, row_of},
     model::{Bucket, Head, Pages, Retention, Root},
     wire,
 };
@@ -220,6 +224,34 @@ async fn a_lost_page_fails_only_its_keys_and_stops_collection() {
 
     lock(&world.0).withheld = None;
     assert!(world.client(1).bytes(&key(1), Version::Current).await.unwrap() == data(1, 100));
+}
+
+#[tokio::test]
+async fn an_archive_has_the_keys_around_a_lost_page_and_says_where_that_begins() {
+    let ((old, dir), (new, _new)) = (World::start().await, World::start().await);
+    old.fill(60).await;
+    old.flush().await;
+    old.collect().await;
+    let all = old.client(0).keys("").await.unwrap();
+    let (reader, row) = (Reader::of_cell(old.clone(), SCAN_CACHE_BYTES_MAX), Row::head("bucket", &key(31)));
+    let root = old.stored::<Pages>(&Row::pages()).unwrap().root;
+    let Found::At(leaf) = reader.seek(root, &key_of(&row.table, &row.key), 0).await.unwrap() else { unreachable!() };
+    let page = reader.open(&leaf).await.unwrap().unwrap();
+    let lost: Vec<_> = page.entries().map(|(key, _)| row_of(&key).unwrap().key).collect();
+    destroy(dir.path(), &old.replica(0).load(leaf.extent).await.unwrap());
+
+    lock(&old.0).down = [1, 2].into();
+    assert!(old.try_export().await.unwrap_err().to_string().contains("do not answer"));
+    lock(&old.0).down.clear();
+
+    let archive = old.export().await;
+    let before = all.iter().take_while(|key| **key != lost[0]).last().unwrap();
+    let expected = format!(r#"the objects in a lost part of the index of "bucket" (after {before:?})"#);
+    assert_eq!(missing(&archive).await.unwrap(), expected);
+    assert_eq!(new.import(&archive).await, None);
+    let kept: Vec<_> = all.iter().filter(|key| !lost.contains(key)).cloned().collect();
+    assert!(kept.last() > lost.last());
+    assert_eq!(new.client(0).keys("").await.unwrap(), kept);
 }
 
 #[tokio::test]
