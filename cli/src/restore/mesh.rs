@@ -326,8 +326,10 @@ impl<'a> Import<'a> {
             discard(replica.load(replay, self.source.until_ms(), None, None).await?).await;
             return Ok(());
         };
-        for volume in &self.release.policy.volumes {
+        let imported = self.imported_volumes(cell).await?;
+        for (number, volume) in (1..).zip(&self.release.policy.volumes).skip(imported) {
             discard(replica.import(&volume.name, bundle.open(&attachments::volume(&volume.name))?).await?).await;
+            self.mark_volumes(cell, number).await?;
         }
         Ok(())
     }

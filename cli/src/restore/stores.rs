@@ -1,4 +1,4 @@
-//! Writes a new app's keys in batches. Each commits with a mark of how far they are, so that they can be resumed.
+//! Writes a new app's keys in batches, and marks how far its import is, so that it can be resumed.
 
 use bocage_node::control::api::{Keys, Value};
 use bocage_protocol::{
@@ -18,6 +18,10 @@ use crate::{
 /// The mark is `SOURCE BATCHES`.
 const MARK_STORE: &str = "bocage-import";
 const MARK_KEY: &str = "progress";
+/// The same mark, for the volumes of an export file.
+const VOLUMES_KEY: &str = "volumes";
+/// Steps from this one on mark volumes, and those below it write batches.
+const VOLUME_STEPS_FROM: usize = usize::MAX / 2;
 /// Bytes of keys and values in a batch: an entry must fit in a frame.
 const BATCH_BYTES_MAX: usize = 1_200 << 10;
 
@@ -35,14 +39,33 @@ impl Import<'_> {
 
     /// How many batches of this source are in the cell. `None`: no import has written any.
     pub(super) async fn mark(&self, cell: CellId) -> Result<Option<usize>, Failure> {
-        let path = format!("/v1/cells/{cell}/stores/{MARK_STORE}/value?key={MARK_KEY}");
+        self.count_at(cell, MARK_KEY).await
+    }
+
+    /// How many of the release's volumes are complete, in its order.
+    pub(super) async fn imported_volumes(&self, cell: CellId) -> Result<usize, Failure> {
+        Ok(self.count_at(cell, VOLUMES_KEY).await?.unwrap_or(0))
+    }
+
+    pub(super) async fn mark_volumes(&self, cell: CellId, count: usize) -> Result<(), Failure> {
+        let mark = self.mark_of(VOLUMES_KEY, count);
+        self.submit(cell, VOLUME_STEPS_FROM + count, TenantAction::Write(vec![mark])).await
+    }
+
+    fn mark_of(&self, key: &str, count: usize) -> Write {
+        let value = format!("{} {count}", self.source.id).as_str().into();
+        Write::Set { store: MARK_STORE.into(), key: key.into(), value }
+    }
+
+    async fn count_at(&self, cell: CellId, key: &str) -> Result<Option<usize>, Failure> {
+        let path = format!("/v1/cells/{cell}/stores/{MARK_STORE}/value?key={key}");
         let value: Value = match self.control.get(&path).await {
             Err(failure) if failure.exit == Exit::NotFound => return Ok(None),
             found => found?,
         };
         let text = BASE64.decode(value.value.as_bytes()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        let batches = text.and_then(|text| text.strip_prefix(&format!("{} ", self.source.id))?.parse().ok());
-        batches.map(Some).ok_or_else(|| self.other_import())
+        let count = text.and_then(|text| text.strip_prefix(&format!("{} ", self.source.id))?.parse().ok());
+        count.map(Some).ok_or_else(|| self.other_import())
     }
 
     pub(super) async fn write_keys(&self, cell: CellId) -> Result<(), Failure> {
@@ -52,8 +75,7 @@ impl Import<'_> {
         }
         let done = self.mark(cell).await?.unwrap_or(0);
         for (number, batch) in (1..).zip(batches).skip(done) {
-            let value = format!("{} {number}", self.source.id).as_str().into();
-            let mark = Write::Set { store: MARK_STORE.into(), key: MARK_KEY.into(), value };
+            let mark = self.mark_of(MARK_KEY, number);
             self.submit(cell, number, TenantAction::Write(std::iter::once(mark).chain(batch).collect())).await?;
             self.control.say.detail(format!("batch {number} committed"));
         }
@@ -74,8 +96,8 @@ impl Import<'_> {
     }
 
     pub(super) async fn unmark(&self, cell: CellId) -> Result<(), Failure> {
-        let unmark = Write::Delete { store: MARK_STORE.into(), key: MARK_KEY.into() };
-        self.submit(cell, usize::MAX, TenantAction::Write(vec![unmark])).await
+        let unmarks = [MARK_KEY, VOLUMES_KEY].map(|key| Write::Delete { store: MARK_STORE.into(), key: key.into() });
+        self.submit(cell, usize::MAX, TenantAction::Write(unmarks.into())).await
     }
 
     fn batches(&self, of_crdts: bool) -> Vec<Vec<Write>> {

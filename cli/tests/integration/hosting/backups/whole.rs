@@ -124,3 +124,18 @@ fn secrets_that_no_key_opens_are_named_and_do_not_block_an_import() {
     assert!(said.code == 0 && said.err.contains("comes back without them: TOKEN"), "{}", said.err);
     assert_eq!(mesh.sh("bocage kv get again a").trim(), "kept");
 }
+
+#[test]
+fn a_repeated_import_continues_with_the_volume_that_was_interrupted() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    mesh.deploy_files(&busybox, "16 MiB", "volumes.logs = { path = '/logs', size = '8 MiB' }");
+    mesh.write_note("kept");
+    mesh.sh("bocage exec files -- cp /www/note /logs/note; bocage exec files -- sync; bocage export files files.tar");
+
+    let import = "bocage import files.tar --name again 2>&1";
+    mesh.sh(&format!("exec 3< <(exec {import}); grep -m 1 'importing volume logs' <&3; kill -KILL $!"));
+    let said = mesh.sh(import);
+    assert!(said.contains("resuming") && !said.contains("importing volume data"), "{said}");
+    assert_eq!(mesh.sh("bocage exec again -- cat /www/note /logs/note"), "kept\nkept\n");
+}
