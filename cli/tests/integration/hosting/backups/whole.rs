@@ -12,6 +12,7 @@ use crate::{
 };
 
 const MIB: u64 = 1 << 20;
+const DAY_MS: u64 = 86_400_000;
 
 impl Demo {
     fn reserved_disk_mib(&self, app: &str) -> u64 {
@@ -32,6 +33,7 @@ impl Demo {
 }
 
 #[test]
+#[ignore = "slow: .ci/full hosting"]
 fn a_bucket_over_its_size_returns_with_its_settings_and_is_reserved_once() {
     let mesh = Demo::isolated(3);
     let _garage = mesh.garage();
@@ -46,8 +48,8 @@ fn a_bucket_over_its_size_returns_with_its_settings_and_is_reserved_once() {
     for command in ["undelete photos", "backups restore s3://vault/photos", "import photos.tar"] {
         mesh.vault(&format!("bocage {command}"));
         assert_eq!(mesh.with_bucket("photos.json", "photos", "print(len(b.read('large')) >> 20)"), "24\n", "{command}");
-        mesh.await_output("bocage bucket retention photos", "30 days");
-        mesh.await_output("bocage budget photos", "20");
+        assert_eq!(mesh.json("bucket retention photos")["retention_ms"], 30 * DAY_MS, "{command}");
+        mesh.await_output("bocage budget photos", "20.00 EUR");
         within(PATIENCE, "the object is reserved", || mesh.reserved_disk_mib("photos") >= 128 + 20);
         assert!(mesh.reserved_disk_mib("photos") < reserved_mib + 12, "{command} counts the object twice");
         let cell = mesh.json("status photos")["cells"][0]["cell"].clone();
@@ -58,11 +60,12 @@ fn a_bucket_over_its_size_returns_with_its_settings_and_is_reserved_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/full hosting"]
 fn an_undeleted_app_keeps_its_port_and_deleted_volume_and_is_degraded_without_its_backups() {
     let busybox = image("busybox");
     let mesh = Demo::isolated(3);
     let _garage = mesh.garage();
-    let port = "tcp = [8080]";
+    let port = "tcp = [80]";
     mesh.deploy_files(&busybox, "16 MiB", &format!("{port}\nvolumes.old = {{ path = '/old', size = '8 MiB' }}"));
     mesh.deploy_files(&busybox, "16 MiB", port);
     mesh.vault("bocage volumes rm files old --yes; bocage backups set files s3://vault/files");
@@ -79,6 +82,7 @@ fn an_undeleted_app_keeps_its_port_and_deleted_volume_and_is_degraded_without_it
 }
 
 #[test]
+#[ignore = "slow: .ci/full hosting"]
 fn a_restore_names_the_release_secrets_jobs_and_bucket_that_do_not_match_and_its_advice_works() {
     let busybox = image("busybox");
     let mesh = Demo::isolated(3);
@@ -126,6 +130,7 @@ fn secrets_that_no_key_opens_are_named_and_do_not_block_an_import() {
 }
 
 #[test]
+#[ignore = "slow: .ci/full hosting"]
 fn a_repeated_import_continues_with_the_volume_that_was_interrupted() {
     let busybox = image("busybox");
     let mesh = Demo::isolated(3);
