@@ -86,7 +86,14 @@ impl Demo {
 
     /// Waits until a command prints the text.
     pub(crate) fn await_output(&self, script: &str, text: &str) {
-        within(PATIENCE, text, || self.tries(&format!("sleep 0.3; {script}")).out.contains(text));
+        let began = Instant::now();
+        loop {
+            let said = self.tries(&format!("sleep 0.4; {script}"));
+            if said.out.contains(text) {
+                return;
+            }
+            assert!(began.elapsed() < PATIENCE, "{script} never printed {text:?}:\n{}{}", said.out, said.err);
+        }
     }
 
     /// Waits until the app's cell and volumes each have three voters that are up to date.

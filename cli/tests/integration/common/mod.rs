@@ -137,7 +137,8 @@ impl Person {
 
     /// `Null` if the command prints no result.
     pub(crate) fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.attempt(&format!("-o json {line}")).out).unwrap_or_default()
+        let said = self.attempt(&format!("-o json {line}"));
+        serde_json::from_str(&said.out).inspect_err(|_| eprintln!("{line}: {}", said.err)).unwrap_or_default()
     }
 
     /// A shell with `bocage` on its path and the repository in `$ROOT`.

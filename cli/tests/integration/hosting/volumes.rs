@@ -143,6 +143,12 @@ fn recovery_ignores_a_survivor_without_data_and_a_lone_copy_can_be_exported() {
     let writer = mesh.host_of("notes");
     let (intact, empty) = ((writer + 1) % 3, (writer + 2) % 3);
     let through = |node, command| format!("bocage --node {} {command}", mesh.field(node, "control"));
+    // A copy that is up to date may still be two heartbeats behind.
+    let replica = mesh.field(intact, "operator");
+    mesh.await_output(
+        &format!("bocage volumes export notes data --replica {replica} | tar -xO --wildcards '*note'"),
+        "one",
+    );
     mesh.signal("KILL", &[writer, intact], &[DAEMON, VOLUMES, RUNNER]);
     mesh.replace_disks(&[empty]);
     mesh.tries(&through(empty, "recover notes --yes --accept-fork")).failed(3, &["it has no copy of the volumes"]);

@@ -31,6 +31,8 @@ use crate::handle::Ask;
 
 /// One read or write of the index, which may have to outlast an election.
 const INDEX_ANSWER_MAX: Duration = Duration::from_secs(20);
+/// A replica captures a changed state only this long after its last capture.
+const CAPTURE_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct Cell {
     buckets: Weak<Buckets>,
@@ -181,7 +183,12 @@ impl bocage_s3::Cell for Cell {
         let read = move |query| async move { self.read(Some(0), vec![query]).await.map(|mut it| it.answers.pop()) };
         Box::pin(async move {
             let busy = || unavailable("An export has displaced the copy of the index. Try again.");
-            let Some(Answer::Captured(Some((content, _)))) = read(Query::Capture).await? else { return Err(busy()) };
+            let mut answer = read(Query::Capture).await?;
+            if matches!(answer, Some(Answer::Captured(None))) {
+                sleep(CAPTURE_EVERY).await;
+                answer = read(Query::Capture).await?;
+            }
+            let Some(Answer::Captured(Some((content, _)))) = answer else { return Err(busy()) };
             let mut bytes = Vec::new();
             loop {
                 match read(Query::Piece { content, offset: bytes.len() as u64 }).await? {
