@@ -10,12 +10,16 @@ use bocage_node::{
 };
 use bocage_protocol::{
     cell::rollout::Intent,
+    codec,
     id::ContentHash,
-    internal::operation::{Kind, Order, RULES_OF_OPERATIONS},
+    internal::operation::{Kind, ORDER_BYTES_MAX, Order, RULES_OF_OPERATIONS},
     time::Timestamp,
 };
 
-use super::{operation, source::Source};
+use super::{
+    operation, shared,
+    source::{Secrets, Source},
+};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -36,11 +40,23 @@ pub(crate) struct InPlace<'a> {
     /// The moment that is restored.
     pub(crate) time_ms: u64,
     pub(crate) volume: Option<&'a str>,
+    pub(crate) with_secrets: bool,
 }
 
 impl InPlace<'_> {
     /// Returns the snapshot of what the volumes held.
     pub(crate) async fn run(&self) -> Result<Snapshot, Failure> {
+        let previous = Box::pin(self.replace_volumes()).await?;
+        // Unless the cell has set them with the data.
+        if let Some(values) = self.restored_secrets().await? {
+            let Owned { control, tenant, cell } = self.app;
+            let sealed = secrets::set::sealed(control, *cell).await?;
+            secrets::set::seal(control, tenant, *cell, &sealed, &values, Intent::default()).await?;
+        }
+        Ok(previous)
+    }
+
+    async fn replace_volumes(&self) -> Result<Snapshot, Failure> {
         let Self { app, name, source, .. } = *self;
         let id = ContentHash::of(format!("{} {:?}", source.id, self.volume).as_bytes());
         let full = app.control.full_status(app.cell).await?;
@@ -57,7 +73,7 @@ impl InPlace<'_> {
             let Some(data) = data else { return self.upload().await };
             let release = super::mesh::current(&full.status);
             let only = self.volume.map(Into::into);
-            operation::commit(app, &Order { kind: Kind::Restore, source: id, release, data, only, scale: None })
+            self.commit(Order { kind: Kind::Restore, source: id, release, data, only, scale: None, secrets: None })
                 .await?;
         }
         let ended = operation::watch(app, name, id).await;
@@ -73,29 +89,53 @@ impl InPlace<'_> {
         })
     }
 
+    /// Adds the secrets to the order, so that they return with the data even if this command is interrupted.
+    async fn commit(&self, order: Order) -> Result<(), Failure> {
+        let Owned { control, tenant, cell } = self.app;
+        let Some(values) = self.restored_secrets().await? else { return operation::commit(self.app, &order).await };
+        let secrets = secrets::set::encrypt(tenant, &secrets::set::sealed(control, *cell).await?, &values)?;
+        let whole = Order { secrets: Some(Box::new(secrets)), ..order.clone() };
+        if codec::encode(&Some(&whole)).len() <= ORDER_BYTES_MAX {
+            return operation::commit(self.app, &whole).await;
+        }
+        operation::commit(self.app, &order).await?;
+        say::warning("the secrets are too large for the nodes to set. If you interrupt this command, repeat it");
+        Ok(())
+    }
+
     async fn upload(&self) -> Result<Snapshot, Failure> {
         let replica = Replica::find(&self.app.control, self.app.cell, Wanted::Current).await?;
         let replay = self.source.open(VOLUMES, self.app.control.say).await?;
         replica.load(replay, self.source.until_ms(), Some(self.time_ms), self.volume).await
     }
 
+    /// The key of an attached bucket is left out: the app's present one works, and the backup's may be revoked.
+    fn backup_secrets(&self) -> impl Iterator<Item = &(String, Vec<u8>)> {
+        self.source.secrets.iter().filter(|(name, _)| !shared::is_bucket_key(&self.source.capture.release, name))
+    }
+
+    async fn current_secrets(&self) -> Result<secrets::Values, Failure> {
+        secrets::current(&self.app.control, &self.app.tenant, self.app.cell, self.name).await
+    }
+
     /// The backup's secrets that the app now lacks, or has with another value.
     pub(crate) async fn changed_secrets(&self) -> Result<Vec<String>, Failure> {
-        if self.source.secrets.is_empty() {
+        if self.backup_secrets().next().is_none() {
             return Ok(Vec::new());
         }
-        let current = secrets::current(&self.app.control, &self.app.tenant, self.app.cell, self.name).await?;
-        let changed = self.source.secrets.iter().filter(|(name, value)| current.get(name) != Some(value));
+        let current = self.current_secrets().await?;
+        let changed = self.backup_secrets().filter(|(name, value)| current.get(name) != Some(value));
         Ok(changed.map(|(name, _)| say::printable(name)).collect())
     }
 
-    /// Gives the backup's secrets their values of then. Those that were added since stay.
-    pub(crate) async fn restore_secrets(&self) -> Result<(), Failure> {
-        let Owned { control, tenant, cell } = self.app;
-        let mut values = secrets::current(control, tenant, *cell, self.name).await?;
-        values.extend(self.source.secrets.iter().cloned());
-        let (sealed, values) = (secrets::set::sealed(control, *cell).await?, Vec::from_iter(values));
-        secrets::set::seal(control, tenant, *cell, &sealed, &values, Intent::default()).await.map(drop)
+    /// The backup's secrets, and those that were added since. `None` if none is to be changed.
+    async fn restored_secrets(&self) -> Result<Option<Secrets>, Failure> {
+        if !self.with_secrets || self.changed_secrets().await?.is_empty() {
+            return Ok(None);
+        }
+        let mut values = self.current_secrets().await?;
+        values.extend(self.backup_secrets().cloned());
+        Ok(Some(values.into_iter().collect()))
     }
 
     /// A warning, if the app runs other code than the release `written_by`, which last wrote the data.

@@ -152,6 +152,7 @@ impl<'a> Import<'a> {
                 release.domains.clear();
             }
         }
+        shared::revoked_key(Account { control, tenant }, &release, &secrets).await.iter().for_each(say::warning);
         Ok(Self { control, tenant, source, release, secrets, domains })
     }
 
@@ -221,8 +222,12 @@ impl<'a> Import<'a> {
         if is_ours {
             return Ok(());
         }
-        let what = format!("app {:?} already exists; nothing was changed", self.release.app);
-        Err(Failure::new(Exit::Conflict, "exists", what).next("choose another name: --name APP"))
+        let app = &self.release.app;
+        let what = format!("app {app:?} already exists; nothing was changed");
+        let advice = format!(
+            "choose another name: --name APP. If an earlier run of this command created it, see: bocage status {app}"
+        );
+        Err(Failure::new(Exit::Conflict, "exists", what).next(advice))
     }
 
     pub(super) fn other_import(&self) -> Failure {
@@ -298,8 +303,8 @@ impl<'a> Import<'a> {
             Origin::Node { .. } | Origin::Backup(_) => Kind::Restore,
         };
         let (Scale { min, max, .. }, only) = (self.release.policy.scale, self.source.bucket.clone());
-        operation::commit(app, &Order { kind, source: self.source.id, release: 1, data, only, scale: Some((min, max)) })
-            .await
+        let (source, scale) = (self.source.id, Some((min, max)));
+        operation::commit(app, &Order { kind, source, release: 1, data, only, scale, secrets: None }).await
     }
 
     /// Sends the volumes or objects through this machine.

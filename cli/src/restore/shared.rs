@@ -4,7 +4,10 @@ use bocage_protocol::{capacity::Capabilities, cell::Release};
 use clap::Args;
 
 use super::source::Secrets;
-use crate::{say, verb::bucket::attach};
+use crate::{
+    say,
+    verb::bucket::{Account, attach},
+};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Sharing {
@@ -19,7 +22,7 @@ pub(crate) struct Sharing {
 impl Sharing {
     /// Whether the secret is part of the new app.
     pub(super) fn keeps_secret(&self, release: &Release, name: &str) -> bool {
-        !(self.without_bucket && bucket_of(release).is_some() && attach::SECRETS.contains(&name))
+        !(self.without_bucket && is_bucket_key(release, name))
     }
 
     pub(super) fn secrets(&self, release: &Release, all: &Secrets) -> Secrets {
@@ -54,6 +57,22 @@ pub(super) fn warnings(copy: &Release, original: &str) -> Vec<String> {
             .push(format!("{app} uses the bucket {bucket} with the key of {original}.\n{}", again("--without-bucket")));
     }
     warnings
+}
+
+/// Whether the release gets this secret with its bucket.
+pub(super) fn is_bucket_key(release: &Release, name: &str) -> bool {
+    bucket_of(release).is_some() && attach::SECRETS.contains(&name)
+}
+
+/// A warning, if the release's bucket is in this mesh and no longer has the key in `secrets`.
+pub(super) async fn revoked_key(account: Account<'_>, release: &Release, secrets: &Secrets) -> Option<String> {
+    let (bucket, (_, id)) = (bucket_of(release)?, secrets.iter().find(|(name, _)| name == attach::KEY_ID)?);
+    let warning = format!(
+        "the key that {} has for the bucket {} is revoked.\nTo get a new one, deploy the app again",
+        release.app,
+        say::printable(bucket)
+    );
+    attach::is_revoked(account, bucket, id).await.ok()?.then_some(warning)
 }
 
 fn bucket_of(release: &Release) -> Option<&str> {

@@ -124,7 +124,8 @@ impl Restore {
             .next("restore it as a new app: --name APP"));
         }
         let app = Owned::find(at, &name).await?;
-        let restore = InPlace { app: &app, name: &name, source, time_ms, volume: self.volume.as_deref() };
+        let (volume, with_secrets) = (self.volume.as_deref(), self.with_secrets);
+        let restore = InPlace { app: &app, name: &name, source, time_ms, volume, with_secrets };
         let changed = restore.changed_secrets().await?;
         if !changed.is_empty() && !self.with_secrets {
             say::warning(format!(
@@ -138,7 +139,6 @@ impl Restore {
         Confirmed { app: name.clone(), yes: self.yes }.confirm(&effect)?;
         let before = Box::pin(restore.run()).await?;
         if self.with_secrets && !changed.is_empty() {
-            restore.restore_secrets().await?;
             at.say.step(format!("restored the secrets {}", changed.join(", ")));
         }
         Ok((json!({ "previous": before }), volumes::replaced(&name, &before)))

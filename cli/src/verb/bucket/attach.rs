@@ -20,7 +20,7 @@ use crate::{
     verb::secrets,
 };
 
-const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
+pub(crate) const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 /// What an app gets with its bucket.
 pub(crate) const SECRETS: [&str; 3] = [KEY_ID, "AWS_SECRET_ACCESS_KEY", "BUCKET_PUBLIC_ENDPOINT"];
 pub(crate) const NAME_VARIABLE: &str = "BUCKET_NAME";
@@ -92,6 +92,10 @@ pub(crate) async fn revoke_unused(account: Account<'_>, bucket: &str, app: &str,
     }
     let held = secrets::current(account.control, account.tenant, cell, app).await?.remove(KEY_ID).unwrap_or_default();
     storage.change_keys(|keys| keys.keys.retain(|id, key| !is_attached(key) || id.as_bytes() == held)).await
+}
+
+pub(crate) async fn is_revoked(account: Account<'_>, bucket: &str, key_id: &[u8]) -> Result<bool, Failure> {
+    Ok(account.bucket(bucket).await?.keys().await?.keys.keys().all(|id| id.as_bytes() != key_id))
 }
 
 fn label(app: &str) -> String {

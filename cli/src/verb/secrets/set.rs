@@ -105,7 +105,7 @@ pub(crate) async fn seal(
     Ok(Updated { applied, holders: holders(sealed).len(), generation })
 }
 
-pub(super) fn encrypt(tenant: &Tenant, sealed: &Sealed, values: &[(String, Vec<u8>)]) -> Result<Secrets, Failure> {
+pub(crate) fn encrypt(tenant: &Tenant, sealed: &Sealed, values: &[(String, Vec<u8>)]) -> Result<Secrets, Failure> {
     let holders = holders(sealed);
     if holders.is_empty() {
         let what = "this node has no encryption key for any of the app's nodes yet";

@@ -73,6 +73,7 @@ mod tests {
                 data: Data::Present,
                 only,
                 scale: None,
+                secrets: None,
             }),
             runner: Some(Runner { node: NodeId([3; 32]), heard: Timestamp(0), copied_bytes: 0 }),
             attempts: 2,

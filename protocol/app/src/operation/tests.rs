@@ -51,7 +51,7 @@ impl Cell {
         let mut state = State::found(&CellGenesis { rules: RULES_MAX, ..founding.genesis() }).unwrap();
         let source = ContentHash::default();
         let data = Data::Backup { plan: source, key: Blob::default(), size_bytes: 1, until_ms: None, time: FOUNDED };
-        let order = Order { kind: Kind::Restore, source, release: 1, data, only: None, scale: None };
+        let order = Order { kind: Kind::Restore, source, release: 1, data, only: None, scale: None, secrets: None };
         let action: TenantAction = Operation::action(Some(&order));
         let entry = fixture::entry(&state, founding.tenant.command(&state, fixture::op("order", 1), action));
         assert_eq!(state.apply(state.applied() + 1, &entry).outcome, Outcome::Done);

@@ -19,7 +19,7 @@ use bocage_base::{
 use minicbor::{Decode, Encode};
 
 use super::{
-    Description, TenantAction, Write,
+    Description, Secrets, TenantAction, Write,
     state::{RESPONSES_STORE, rules::RULES_OF_OPERATIONS},
 };
 
@@ -29,6 +29,8 @@ pub const RUNNER_SILENCE_MAX: Duration = Duration::from_secs(20);
 pub const ORDER_LASTS: Duration = Duration::from_hours(24);
 /// A new app that has waited this long for its data is erased.
 pub const STAGING_KEPT: Duration = Duration::from_hours(7 * 24);
+/// Of an encoded order, which every description carries.
+pub const ORDER_BYTES_MAX: usize = 32 << 10;
 
 /// The cell's current or last operation. Only apply changes it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -108,6 +110,9 @@ pub struct Order {
     /// The least and most instances of a new app, once its data is complete. `None` restores in place.
     #[n(5)]
     pub scale: Option<(u32, u32)>,
+    /// They replace the app's secrets once the data is complete, unless the tenant has set those meanwhile.
+    #[n(6)]
+    pub secrets: Option<Box<Secrets>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

@@ -33,7 +33,7 @@ impl World {
             let source = ContentHash::of(&codec::encode(&self.at));
             let data =
                 Data::Backup { plan: source, key: Blob::default(), size_bytes: 1, until_ms: None, time: self.wall() };
-            let order = Order { kind: Kind::Restore, source, release, data, only: None, scale: None };
+            let order = Order { kind: Kind::Restore, source, release, data, only: None, scale: None, secrets: None };
             self.send_change(app, Intent::default(), Operation::action(Some(&order)));
         }
         let pause = Duration::from_millis(self.control().rng.below(PAUSE_MS_MAX));

@@ -101,13 +101,16 @@ fn a_restore_names_the_release_secrets_jobs_and_bucket_that_do_not_match_and_its
     let restore = format!("bocage backups restore files --backup {backup}");
     let warned = mesh.tries(&format!("{restore} --in-place"));
     warned.failed(2, &["changed since the backup: PASSWORD", "--with-secrets", "wrote this data", "bocage rollback"]);
-    mesh.sh(&format!("{restore} --in-place --with-secrets --yes"));
+    let in_place = format!("{restore} --in-place --with-secrets --yes 2>&1");
+    mesh.sh(&format!("exec 3< <(exec {in_place}); grep -m 1 'nodes are copying' <&3; kill -KILL $!"));
     mesh.await_output("bocage exec files -- sh -c 'echo $PASSWORD $SCHEMA $(cat /www/note)'", "old two one");
     let advice = warned.err.lines().find_map(|line| line.split_once("To run that one again: ")).unwrap().1;
     mesh.sh(advice);
     mesh.await_output("bocage exec files -- sh -c 'echo $PASSWORD $SCHEMA $(cat /www/note)'", "old one one");
 
+    mesh.sh("bocage bucket keys revoke $(bocage secrets get files AWS_ACCESS_KEY_ID)");
     let copied = mesh.tries(&format!("{restore} --name copy")).err;
+    assert!(copied.contains("for the bucket photos is revoked"), "{copied}");
     assert!(copied.contains("jobs of files: invoices") && copied.contains("uses the bucket photos"), "{copied}");
     mesh.sh("bocage rm copy --purge --yes");
     let alone = mesh.tries(&with_vault(&format!("{restore} --name copy --without-jobs --without-bucket")));

@@ -9,13 +9,12 @@ use bocage_base::{
 
 use super::{Effects, Refusal, State, leases::cut, no, rules::RULES_OF_OPERATIONS};
 use crate::cell::{
-    Outcome, TenantAction,
+    Outcome, Secrets, TenantAction,
     history::Incident,
-    operation::{Data, Failure, Loaded, Operation, Order, Phase, RUNNER_SILENCE_MAX, Report, Runner, Step},
+    operation::{
+        Data, Failure, Loaded, ORDER_BYTES_MAX, Operation, Order, Phase, RUNNER_SILENCE_MAX, Report, Runner, Step,
+    },
 };
-
-/// Of an encoded order, which every description carries.
-const ORDER_BYTES_MAX: usize = 32 << 10;
 
 impl State {
     /// For a cell that has just been created, and awaits the data of `source`.
@@ -67,6 +66,9 @@ impl State {
         };
         if let Some((min, max)) = order.scale {
             self.check_scale(min, max)?;
+        }
+        if let Some(secrets) = &order.secrets {
+            self.check_secrets(secrets)?;
         }
         if operation.phase != Phase::Copying {
             (operation.id, operation.phase, operation.runner) = (index, Phase::Copying, None);
@@ -174,6 +176,9 @@ impl State {
         });
         let failure =
             refusal.map(|refusal| Failure { node: NodeId::default(), at: self.time, error: cut(refusal.detail) });
+        if let Some(secrets) = operation.order.as_mut().and_then(|order| order.secrets.take()) {
+            self.restore_secrets(&operation, *secrets);
+        }
         operation.end(Phase::Done, self.time, failure);
         operation.loaded = Loaded { missing: loaded.missing.map(cut), ..loaded };
         if let Some(missing) = &operation.loaded.missing {
@@ -181,6 +186,15 @@ impl State {
             self.record_incident(&Incident::OperationFailed { kind, error });
         }
         self.operation = Some(operation);
+    }
+
+    fn restore_secrets(&mut self, operation: &Operation, secrets: Secrets) {
+        if self.check_secrets(&secrets).is_ok() {
+            self.replace_secrets(secrets, false);
+        } else {
+            let error = "it copied the data, but kept the secrets, because they were set meanwhile".into();
+            self.record_incident(&Incident::OperationFailed { kind: operation.kind().to_string(), error });
+        }
     }
 
     fn fail_operation(&mut self, node: NodeId, error: String) {
@@ -197,7 +211,7 @@ impl Operation {
     fn end(&mut self, phase: Phase, now: Timestamp, failure: Option<Failure>) {
         (self.phase, self.since, self.runner, self.failure) = (phase, now, None, failure);
         if let Some(order) = &mut self.order {
-            order.data = Data::Present;
+            (order.data, order.secrets) = (Data::Present, None);
         }
     }
 }

@@ -93,21 +93,24 @@ impl State {
             self.secrets = secrets;
             return Ok(Effects::head(Outcome::Done));
         }
-        let (intent, healthy) = (Intent::of(signed), self.if_healthy());
-        let rollouts = self.rollouts.get_or_insert_default();
+        let intent = Intent::of(signed);
         if intent.as_ref().is_some_and(|it| it.stages) {
-            rollouts.staged = Some(Box::new(secrets));
+            self.rollouts.get_or_insert_default().staged = Some(Box::new(secrets));
             return Ok(Effects::quiet(Outcome::Done));
         }
-        let deleted = &names(&self.secrets) - &names(&secrets);
-        rollouts.current.file_secrets.retain(|name| !deleted.contains(name));
-        self.secrets = secrets;
-        self.begin(healthy, intent.is_none());
+        self.replace_secrets(secrets, intent.is_none());
         if intent.is_some_and(|it| it.restarts) {
             self.record_incident(&Incident::Restarted);
             self.record_no_deploy();
         }
         Ok(Effects::head(Outcome::Done))
+    }
+
+    pub(in crate::cell::state) fn replace_secrets(&mut self, secrets: Secrets, has_old_client: bool) {
+        let (healthy, deleted) = (self.if_healthy(), &names(&self.secrets) - &names(&secrets));
+        self.rollouts.get_or_insert_default().current.file_secrets.retain(|name| !deleted.contains(name));
+        self.secrets = secrets;
+        self.begin(healthy, has_old_client);
     }
 
     fn begin(&mut self, healthy: Option<Box<Fallback>>, has_old_client: bool) {

@@ -15,7 +15,7 @@ use super::{
     refusal,
 };
 use crate::cell::{
-    CellGenesis, Command, HostAction, HostReport, Outcome, TenantAction,
+    CellGenesis, Command, HostAction, HostReport, Outcome, Secrets, TenantAction,
     operation::{Data, Kind, Loaded, Operation, Order, Phase, RUNNER_SILENCE_MAX, Report, STAGING_KEPT, Step},
     state::rules::RULES_OF_OPERATIONS,
 };
@@ -39,7 +39,7 @@ fn staged() -> Story {
 
 fn order(scale: Option<(u32, u32)>) -> Order {
     let data = Data::Backup { plan: SOURCE, key: "secret".into(), size_bytes: 9, until_ms: None, time: FOUNDED };
-    Order { kind: Kind::Restore, source: SOURCE, release: 1, data, only: None, scale }
+    Order { kind: Kind::Restore, source: SOURCE, release: 1, data, only: None, scale, secrets: None }
 }
 
 impl Story {
@@ -156,6 +156,35 @@ fn a_restore_in_place_ends_with_a_cancellation_a_rollback_or_a_deletion() {
         assert!(story.operation().is_none_or(|operation| operation.phase == Phase::Failed));
         refusal(story.put_record(0, Report::KEY, codec::encode(&report)));
         assert!(!story.state.description().is_erased());
+    }
+}
+
+#[test]
+fn an_orders_secrets_are_set_with_the_data_and_overwrite_no_newer_ones() {
+    let secrets = |value: &str| Secrets {
+        key_generation: 1,
+        own: "own".into(),
+        values: vec![("PASSWORD".into(), value.into())],
+        ..Secrets::default()
+    };
+    let damaged = Step::Fail { error: "damaged".into(), is_final: true };
+    for (case, meanwhile, end, expected) in [
+        ("it finishes", None, FINISH, secrets("restored")),
+        ("it fails", None, damaged, Secrets::default()),
+        ("they were set meanwhile", Some(secrets("newer")), FINISH, secrets("newer")),
+    ] {
+        let mut story = live(RULES_OF_OPERATIONS);
+        let with_secrets = Order { secrets: Some(Box::new(secrets("restored"))), ..order(None) };
+        assert_eq!(story.order(&with_secrets), Outcome::Done);
+        assert!(story.step(0, CLAIM));
+        assert_eq!(story.state.description().secrets, Secrets::default(), "{case}");
+        if let Some(newer) = meanwhile {
+            assert_eq!(story.tenant(TenantAction::Secrets(newer)), Outcome::Done);
+        }
+
+        assert!(story.step(0, end));
+        assert_eq!(story.state.description().secrets, expected, "{case}");
+        assert_eq!(story.operation().unwrap().order.unwrap().secrets, None, "{case}");
     }
 }
 
