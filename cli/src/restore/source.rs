@@ -170,7 +170,7 @@ pub(crate) async fn extras(app: &Owned, node: &str) -> Result<Extras, Failure> {
     let mut extras = Extras::default();
     match app.authority().await {
         Ok(authority) => {
-            extras.domains.extend(authority.into_iter().flat_map(|authority| authority.domains.into_keys()))
+            extras.domains.extend(authority.into_iter().flat_map(|authority| authority.domains.into_keys()));
         }
         Err(failure) => say::warning(format!("cannot read its domains: {}", failure.what)),
     }

@@ -72,20 +72,35 @@ fn window_from_ms(newest: &Entry, journal: &Listing) -> Result<u64, Failure> {
     Ok(end_ms.saturating_sub(millis(label(newest)?.window)))
 }
 
-/// The ranges of times that `--at` restores exactly, of the newest app's volumes. Those that ended before its window
+/// The ranges of times at which `--at` restores the volumes exactly. Those that ended before the newest backup's window
 /// are left out, but for the last of them if the window begins with a gap.
 pub(crate) fn restorable(backups: &Listing, journal: &Listing) -> Result<Vec<RangeInclusive<u64>>, Failure> {
     let Some(newest) = backups.entries.last() else { return Ok(Vec::new()) };
-    let mut bases = Vec::new();
-    for backup in backups.entries.iter().filter(|entry| entry.series == newest.series) {
-        bases.extend(label(backup)?.volumes);
-    }
     if label(newest)?.window.is_zero() {
         return Ok(Vec::new());
     }
-    let (mut ranges, window_from_ms) = (ranges(&bases, &batches(journal, newest)?), window_from_ms(newest, journal)?);
-    let first = ranges.iter().rposition(|range| *range.start() <= window_from_ms).unwrap_or(0);
-    Ok(ranges.split_off(first))
+    let mut all = Vec::new();
+    // An app that was undeleted or restored continues the repository with a series of its own.
+    for series in backups.entries.chunk_by(|one, next| one.series == next.series) {
+        let mut bases = Vec::new();
+        for backup in series {
+            bases.extend(label(backup)?.volumes);
+        }
+        let began_ms = bases.iter().map(|base| base.until_ms).fold(series[0].time_ms, u64::min);
+        end_before(&mut all, began_ms);
+        all.extend(ranges(&bases, &batches(journal, &series[0])?));
+    }
+    let window_from_ms = window_from_ms(newest, journal)?;
+    let first = all.iter().rposition(|range| *range.start() <= window_from_ms).unwrap_or(0);
+    Ok(all.split_off(first))
+}
+
+/// `--at` chooses the last backup before its time, so the first one of an app hides an earlier app's later changes.
+fn end_before(ranges: &mut Vec<RangeInclusive<u64>>, time_ms: u64) {
+    ranges.retain(|range| *range.start() < time_ms);
+    if let Some(last) = ranges.last_mut() {
+        *last = *last.start()..=*last.end().min(&(time_ms - 1));
+    }
 }
 
 /// A time is restored from the last base before it, or from the next base if nothing was written in between.
@@ -144,6 +159,17 @@ mod tests {
         for (case, spans, expected) in cases {
             let batches: Vec<_> = spans.into_iter().map(|batch| (span(batch), ())).collect();
             assert_eq!(ranges(&bases, &batches), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn an_earlier_apps_ranges_end_before_the_next_apps_first_backup() {
+        for (began_ms, expected) in
+            [(70, vec![10..=20, 45..=60]), (50, vec![10..=20, 45..=49]), (45, vec![10..=20]), (0, vec![])]
+        {
+            let mut ranges = vec![10..=20, 45..=60];
+            end_before(&mut ranges, began_ms);
+            assert_eq!(ranges, expected, "{began_ms}");
         }
     }
 

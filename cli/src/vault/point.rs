@@ -101,12 +101,14 @@ impl Point {
             format!("--at {}", exact(reached))
         };
         let after = next.map(|it| format!(", or the next backup with --backup {}", it.id)).unwrap_or_default();
+        let may_arrive = damage.is_none() && !has_gap && next.is_none();
+        let wait = if may_arrive { "if the app is running, try again in a minute. Otherwise " } else { "" };
         Err(Failure::new(
             Exit::Failed,
             code,
             format!("backup {} reaches only to {}: {why}", point.backup.id, say::time(reached)),
         )
-        .next(format!("restore that moment with {before}{after}")))
+        .next(format!("{wait}restore that moment with {before}{after}")))
     }
 
     /// A warning, if the data was written under a later release than the one that the backup holds.
@@ -198,7 +200,8 @@ fn choose(backups: &Listing, when: When) -> Result<&Entry, Failure> {
     let found = backups.entries.iter().rfind(|it| fits(it.id, it.time_ms));
     let damage = backups.damaged.iter().rfind(|it| fits(it.id, it.time_ms));
     if let Some(damage) = damage.filter(|damage| found.is_none_or(|it| it.time_ms <= damage.time_ms)) {
-        return Err(Failure::from(damage.error.clone()).next("choose another from `bocage backups list` with --backup"));
+        return Err(Failure::from(damage.error.clone())
+            .next("choose another from `bocage backups list APP_OR_URL` with --backup"));
     }
     found.ok_or_else(|| {
         let what = match (when, backups.entries.first()) {
@@ -208,7 +211,7 @@ fn choose(backups: &Listing, when: When) -> Result<&Entry, Failure> {
             }
             _ => "the repository has no finished backup".into(),
         };
-        Failure::new(Exit::NotFound, "not-found", what).next("see what there is with `bocage backups list`")
+        Failure::new(Exit::NotFound, "not-found", what).next("see what there is with `bocage backups list APP_OR_URL`")
     })
 }
 

@@ -14,7 +14,7 @@ use crate::{
     control,
     failure::{Exit, Failure},
     say,
-    verb::backups::{ROOTS_BYTES_MAX, limited_target, period},
+    verb::backups::{ROOTS_BYTES_MAX, install, limited_target, period},
 };
 
 impl Owned {
@@ -27,11 +27,15 @@ impl Owned {
             Some(settings) => settings,
             None => codec::encode(&self.access_from_environment(name, &plan, keys).await?).to_vec(),
         };
-        let location = Location::from(control::decode::<Access>(&settings)?);
+        let access: Access = control::decode(&settings)?;
+        let location = Location::from(access.clone());
         // Opened first, because `create` would replace a missing repository with one that the nodes cannot write.
         location.open(keys).await?;
         create(&location, &self.tenant, keys).await?;
-        if open_settings(present, self.cell, &plan.own).is_none() {
+        if plan.own.is_empty() {
+            // It was undeleted while its settings could not be opened, so its nodes lack them too.
+            install(self, name, access, plan.every).await?;
+        } else if open_settings(present, self.cell, &plan.own).is_none() {
             plan.own = seal_settings(present, self.cell, &settings);
             self.control.call(Method::PUT, &self.backups_path(), codec::encode(&Some(plan)).0).await?;
         }

@@ -223,5 +223,14 @@ fn shorten(error: &str) -> String {
 }
 
 fn explain(error: &BoxError) -> String {
-    error.downcast_ref::<Error>().map_or_else(|| error.to_string(), |error| format!("{error}. {}", error.advice()))
+    match error.downcast_ref::<Error>() {
+        // The node has stored credentials, which the tenant's variables do not change.
+        Some(error @ Error::Denied { .. }) => {
+            format!(
+                "{error}. Check the key's permissions on the bucket, or give the app another with `bocage backups set`."
+            )
+        }
+        Some(error) => format!("{error}. {}", error.advice()),
+        None => error.to_string(),
+    }
 }

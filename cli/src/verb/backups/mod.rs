@@ -15,7 +15,7 @@ use bocage_node::control::backups::BackupStatus;
 use clap::{Args, Subcommand};
 
 pub(super) use self::set::resume;
-pub(crate) use self::set::{ROOTS_BYTES_MAX, limited_target};
+pub(crate) use self::set::{ROOTS_BYTES_MAX, install, limited_target};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
@@ -104,7 +104,15 @@ impl Which {
             let keep = access.keep;
             (access.into(), Some((app, keep)))
         };
-        let (reader, target) = (location.open(&keys).await?, location.target.to_string());
+        let target = location.target.to_string();
+        let reader = location.open(&keys).await.map_err(|failure| match &app {
+            Some(_) if failure.code == "target-denied" => failure.next(format!(
+                "the app's stored credentials were used. Set the AWS_* variables, and replace them: bocage backups set \
+                 {} {target}",
+                self.of
+            )),
+            _ => failure,
+        })?;
         if let Some(present) = at.tenant().ok().and_then(|tenant| keys.present_only(&tenant))
             && location.open(&present).await.is_err_and(|failure| failure.code == "wrong-key")
         {

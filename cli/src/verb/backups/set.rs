@@ -159,7 +159,7 @@ async fn checked_access(at: &Invocation, deleted: &Owned, name: &str) -> Result<
     Ok(access)
 }
 
-async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Result<(), Failure> {
+pub(crate) async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Result<(), Failure> {
     let (target, keep, theirs) = (own.target.to_string(), own.keep, for_nodes(&own));
     let [own, theirs] = [own, theirs].map(|mut access| {
         access.roots.take_if(|roots| roots.len() > ROOTS_BYTES_MAX);

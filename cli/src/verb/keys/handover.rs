@@ -88,6 +88,9 @@ pub(super) async fn rewrap_backups<'a>(tenant: &Tenant, others: &[KeyFile], apps
             }
         }
     }
+    // Deleted apps may share a name and a target.
+    backups.problems.sort();
+    backups.problems.dedup();
     backups
 }
 

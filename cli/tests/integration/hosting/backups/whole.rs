@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use serde_json::Value;
+
 use super::with_vault;
 use crate::{
     common::{
@@ -146,4 +148,35 @@ fn a_repeated_import_continues_with_the_volume_that_was_interrupted() {
     let said = mesh.sh(import);
     assert!(said.contains("resuming") && !said.contains("importing volume data"), "{said}");
     assert_eq!(mesh.sh("bocage exec again -- cat /www/note /logs/note"), "kept\nkept\n");
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn an_app_that_is_undeleted_with_only_the_kit_gets_its_backups_back_with_their_history() {
+    let busybox = image("busybox");
+    let mesh = Demo::isolated(3);
+    let _garage = mesh.garage();
+    mesh.deploy_files(&busybox, "16 MiB", "");
+    // The kit then lacks the key to which the settings of the backups are encrypted.
+    mesh.sh("mv $XDG_CONFIG_HOME/bocage/tenant.key.kit-* kit; bocage keys rotate");
+    mesh.vault("bocage backups set files s3://vault/files");
+    mesh.write_note("one");
+    mesh.sh("bocage backups now files");
+    let ranges = || mesh.json("backups list files")["restorable"].as_array().unwrap().clone();
+    let noted_ms = ranges().last().unwrap()["until_ms"].as_i64();
+    mesh.sh("bocage rm files --yes; rm $XDG_CONFIG_HOME/bocage/tenant.key*");
+
+    mesh.sh("unset ${!AWS_*}; bocage keys recover --kit kit");
+    let said = mesh.tries("bocage undelete files");
+    assert!(said.code == 0 && said.err.contains("files is not backed up"), "{}", said.err);
+    mesh.vault("bocage keys rewrap --recovery-key kit");
+    mesh.sh("bocage backups now files");
+    let listed = ranges();
+    let covers = |range: &Value| (range["from_ms"].as_i64()..=range["until_ms"].as_i64()).contains(&noted_ms);
+    assert!(listed.iter().any(covers), "{noted_ms:?} is not in {listed:?}");
+    let time = jiff::Timestamp::from_millisecond(noted_ms.unwrap()).unwrap();
+    assert_eq!(
+        mesh.sh(&format!("bocage backups restore files --at {time} --to out >&2; cat out/volumes/data/note")),
+        "one\n"
+    );
 }
