@@ -180,7 +180,7 @@ impl Options {
     fn needs_backups(&self) -> bool {
         match self.plant {
             Some(plant) => plant == Plant::LocalPrune,
-            None => operations::chosen(&self.operations).any(|operation| operation.needs_backups()),
+            None => operations::chosen(&self.operations).any(operations::Operation::needs_backups),
         }
     }
 

@@ -20,7 +20,7 @@ struct Era {
 #[derive(Debug)]
 struct Sent {
     write: Write,
-    sent_ms: u64,
+    time_ms: u64,
     acknowledged_ms: Option<u64>,
 }
 
@@ -43,7 +43,7 @@ impl Timeline {
     }
 
     pub(super) fn send(&mut self, write: Write, sent_ms: u64) {
-        self.era().writes.push(Sent { write, sent_ms, acknowledged_ms: None });
+        self.era().writes.push(Sent { write, time_ms: sent_ms, acknowledged_ms: None });
     }
 
     pub(super) fn acknowledge(&mut self, write: Write, time_ms: u64) {
@@ -66,7 +66,7 @@ impl Timeline {
         let covers = |era: &&Era| era.span_ms.contains(window_ms.start()) && era.span_ms.contains(window_ms.end());
         let era = self.eras.iter().find(covers)?;
         let mut expected = Expected { required: era.first_rows.clone(), possible: era.first_rows.clone() };
-        for sent in era.writes.iter().take_while(|sent| sent.sent_ms <= *window_ms.end()) {
+        for sent in era.writes.iter().take_while(|sent| sent.time_ms <= *window_ms.end()) {
             let is_certain = sent.acknowledged_ms.is_some_and(|time_ms| time_ms < *window_ms.start());
             match sent.write {
                 Write::Insert(row) => {
@@ -100,7 +100,9 @@ mod tests {
             [(Write::Insert(1), 10, Some(12)), (Write::Insert(2), 20, None), (Write::Delete(1), 30, Some(32))]
         {
             timeline.send(write, sent_ms);
-            acknowledged_ms.into_iter().for_each(|time_ms| timeline.acknowledge(write, time_ms));
+            if let Some(time_ms) = acknowledged_ms {
+                timeline.acknowledge(write, time_ms);
+            }
         }
         timeline.end_era(40);
         timeline.begin_era(50, [1].into());
