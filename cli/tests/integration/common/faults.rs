@@ -7,7 +7,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    hedge::{self, Demo},
+    hedge::Demo,
     nodes::{Running, eventually},
     succeed,
 };
@@ -36,7 +36,10 @@ impl Demo {
         succeed(Command::new("kill").args(["-s", signal]).args(pids.iter().map(u64::to_string)));
         if matches!(signal, "KILL" | "TERM") {
             let threads = |pid| fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-            eventually("the processes end", || pids.iter().all(|pid| !hedge::runs(*pid) && threads(*pid) <= 1));
+            // A process loses its command line before it closes its sockets, and is a zombie only after that.
+            let is_dead =
+                |pid| fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, |stat| stat.contains(") Z "));
+            eventually("the processes end", || pids.iter().all(|pid| is_dead(*pid) && threads(*pid) <= 1));
         }
     }
 
