@@ -22,7 +22,11 @@
 <{{ it.root() }} xmlns="urn:oasis:names:specification:ubl:schema:xsd:{{ it.root() }}-2"
          xmlns:cac="urn:oasis:names:specification:ubl:schema:xsd:CommonAggregateComponents-2"
          xmlns:cbc="urn:oasis:names:specification:ubl:schema:xsd:CommonBasicComponents-2">
-  {%- if it.is_peppol() %}
+  {%- if it.french.is_some() %}
+  <cbc:CustomizationID>urn:cen.eu:en16931:2017</cbc:CustomizationID>
+  {#- An invoice for services. #}
+  <cbc:ProfileID>S1</cbc:ProfileID>
+  {%- else if it.is_peppol() %}
   <cbc:CustomizationID>urn:cen.eu:en16931:2017#compliant#urn:fdc:peppol.eu:2017:poacc:billing:3.0</cbc:CustomizationID>
   <cbc:ProfileID>urn:fdc:peppol.eu:2017:poacc:billing:01:1.0</cbc:ProfileID>
   {%- else %}
@@ -38,7 +42,18 @@
   <cbc:DueDate>{{ it.due }}</cbc:DueDate>
   <cbc:InvoiceTypeCode>380</cbc:InvoiceTypeCode>
   {%- endif %}
+  {%- if let Some(french) = it.french %}
+  {%- for (code, text) in french.mentions %}
+  <cbc:Note>#{{ code }}#{{ text }}</cbc:Note>
+  {%- endfor %}
+  {%- if french.is_routed %}
+  <cbc:Note>#BAR#B2B</cbc:Note>
+  {%- endif %}
+  {%- endif %}
   <cbc:DocumentCurrencyCode>{{ it.currency }}</cbc:DocumentCurrencyCode>
+  {%- if let Some(vat) = it.national_vat %}
+  <cbc:TaxCurrencyCode>{{ vat.currency }}</cbc:TaxCurrencyCode>
+  {%- endif %}
   {%- if !it.buyer_reference.is_empty() %}
   <cbc:BuyerReference>{{ it.buyer_reference }}</cbc:BuyerReference>
   {%- else if it.is_peppol() %}
@@ -103,7 +118,7 @@
       {% call address(it.buyer) %}{% endcall %}
       <cac:PartyLegalEntity>
         <cbc:RegistrationName>{{ it.buyer.name }}</cbc:RegistrationName>
-        {%- if let Some((scheme, id)) = it.registration(it.buyer_peppol_id) %}
+        {%- if let Some((scheme, id)) = it.buyer_registration() %}
         <cbc:CompanyID schemeID="{{ scheme }}">{{ id }}</cbc:CompanyID>
         {%- endif %}
       </cac:PartyLegalEntity>
@@ -148,6 +163,9 @@
       </cac:TaxCategory>
     </cac:TaxSubtotal>
   </cac:TaxTotal>
+  {%- if let Some(vat) = it.national_vat %}
+  <cac:TaxTotal><cbc:TaxAmount currencyID="{{ vat.currency }}">{{ vat.amount() }}</cbc:TaxAmount></cac:TaxTotal>
+  {%- endif %}
   <cac:LegalMonetaryTotal>
     <cbc:LineExtensionAmount currencyID="{{ it.currency }}">{{ it.money(it.net_micros) }}</cbc:LineExtensionAmount>
     <cbc:TaxExclusiveAmount currencyID="{{ it.currency }}">{{ it.money(it.net_micros) }}</cbc:TaxExclusiveAmount>

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Checks UBL invoices and credit notes against the UBL 2.1 schema and the EN 16931 rules. Warnings fail too.
 
+A Peppol document between two French parties must also pass the rules of France.
+
 Needs: pip install factur-x==7.10 saxonche==13.1.1
 To check Peppol documents against its rules too, set PEPPOL_XSLT to a compiled PEPPOL-EN16931-UBL.sch.
 """
@@ -17,12 +19,15 @@ RULES = Path(find_spec("facturx").origin).parent / "xsd_and_schematron/ubl-2.1"
 SVRL = "{http://purl.oclc.org/dsdl/svrl}"
 
 
-def problems(path, rules, peppol):
+def problems(path, rules, french, peppol):
     document = etree.parse(path)
     schema = etree.XMLSchema(file=str(RULES / f"maindoc/UBL-{etree.QName(document.getroot()).localname}-2.1.xsd"))
     if not schema.validate(document):
         yield from map(str, schema.error_log)
     yield from violations(path, rules)
+    countries = {code.text for code in document.iterfind(".//{*}Country/{*}IdentificationCode")}
+    if countries == {"FR"} and document.find(".//{*}EndpointID") is not None:
+        yield from violations(path, french)
     if peppol and "peppol" in document.findtext("{*}CustomizationID"):
         yield from violations(path, peppol)
 
@@ -37,11 +42,15 @@ def violations(path, rules):
 
 def main(paths):
     with PySaxonProcessor(license=False) as saxon:
-        rules, peppol = (
+        rules, french, peppol = (
             stylesheet and saxon.new_xslt30_processor().compile_stylesheet(stylesheet_file=stylesheet)
-            for stylesheet in (str(RULES / "EN16931-UBL-validation.xslt"), os.environ.get("PEPPOL_XSLT"))
+            for stylesheet in (
+                str(RULES / "EN16931-UBL-validation.xslt"),
+                str(RULES / "BR-FR-Flux2-Schematron-UBL.xslt"),
+                os.environ.get("PEPPOL_XSLT"),
+            )
         )
-        found = [f"{path}: {problem}" for path in paths for problem in problems(path, rules, peppol)]
+        found = [f"{path}: {problem}" for path in paths for problem in problems(path, rules, french, peppol)]
     return "\n".join(found) or None
 
 

@@ -104,6 +104,9 @@ struct Recipient {
     /// Reference that the buyer wants on its invoices, or '' to remove it
     #[arg(long, value_name = "TEXT")]
     reference: Option<String>,
+    /// Price of one unit of the invoice's currency in your national one, in which the VAT is shown too
+    #[arg(long, value_name = "RATE")]
+    exchange_rate: Option<String>,
 }
 
 impl Invoice {
@@ -151,6 +154,7 @@ impl Invoice {
             ..InvoiceOrder::default()
         });
         (request.usual_vat, request.peppol_id, request.reference) = (to.usual_vat, to.peppol_id, to.reference);
+        request.exchange_rate = to.exchange_rate;
         request
     }
 }

@@ -71,7 +71,7 @@ impl Invoice {
             }
             None => (self.lines.clone(), self.statements.clone()),
         };
-        Ok(Self {
+        let note = Self {
             version: VERSION,
             serial,
             number,
@@ -89,8 +89,12 @@ impl Invoice {
                 reason,
                 cancels: amount.is_none(),
             }),
+            national_vat: self.national_vat.map(|it| it.for_vat(vat_micros)).transpose()?,
             ..self.clone()
-        })
+        };
+        // The details of an invoice that missed a national rule cannot be corrected, yet it must be cancelled.
+        let is_fit = self.version == VERSION;
+        note.clone().fit_for_peppol().or_else(|error| if is_fit { Err(error) } else { Ok(note) })
     }
 
     #[must_use]

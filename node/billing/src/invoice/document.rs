@@ -3,11 +3,7 @@
 use askama::Template;
 use bocage_protocol::cell::billing::Amount;
 
-use super::{Invoice, unset};
-use crate::Error;
-
-/// Peppol's rules for these countries require the seller's number in this company register (ISO 6523).
-const REGISTERS: [(&str, &str); 3] = [("NL", "0106"), ("DK", "0184"), ("IS", "0196")];
+use super::{Invoice, peppol::REGISTERS, registers::SIREN};
 
 #[derive(Template)]
 #[template(path = "invoice.xml")]
@@ -50,31 +46,6 @@ impl Invoice {
         if self.is_credit_note() { "Credit note" } else { "Invoice" }
     }
 
-    /// Whether its UBL follows Peppol BIS Billing 3.0, for which both parties need an ID.
-    #[must_use]
-    pub fn is_peppol(&self) -> bool {
-        !self.seller_details.peppol_id.is_empty() && !self.buyer_peppol_id.is_empty()
-    }
-
-    /// Checks for the details that Peppol's national rules add to EN 16931.
-    pub(super) fn check_peppol(&self) -> Result<(), Error> {
-        let Self { seller, buyer, .. } = self;
-        let is_german = seller.country == "DE" && buyer.country == "DE";
-        let needs_register = REGISTERS.iter().any(|it| it.0 == seller.country);
-        let required = [
-            ("--postcode", buyer.postcode.is_empty()),
-            ("billing.postcode", seller.postcode.is_empty()),
-            ("billing.iban", seller.iban.is_empty()),
-            ("billing.email", is_german && seller.email.is_empty()),
-            ("billing.phone", is_german && self.seller_details.phone.is_empty()),
-            ("billing.registration", needs_register && self.seller_registration().is_none()),
-        ];
-        match unset(required).filter(|_| self.is_peppol()) {
-            Some(names) => Err(Error::Invalid(format!("a Peppol invoice needs more details: set {names}"))),
-            None => Ok(()),
-        }
-    }
-
     /// The scheme and the value.
     fn endpoint<'a>(&self, peppol_id: &'a str) -> Option<(&'a str, &'a str)> {
         peppol_id.split_once(':').filter(|_| self.is_peppol())
@@ -84,7 +55,17 @@ impl Invoice {
         self.endpoint(peppol_id).filter(|(scheme, _)| REGISTERS.iter().any(|it| it.1 == *scheme))
     }
 
-    fn seller_registration(&self) -> Option<(&str, &str)> {
+    fn buyer_registration(&self) -> Option<(&str, &str)> {
+        match &self.french {
+            Some(french) => french.buyer_siren.as_deref().map(|it| (SIREN, it)),
+            None => self.registration(&self.buyer_peppol_id),
+        }
+    }
+
+    pub(super) fn seller_registration(&self) -> Option<(&str, &str)> {
+        if let Some(french) = &self.french {
+            return Some((SIREN, &french.seller_siren));
+        }
         let number = Some(&*self.seller.registration).filter(|it| self.is_peppol() && !it.is_empty());
         let scheme = REGISTERS.iter().find(|it| it.0 == self.seller.country).map(|it| it.1);
         self.registration(&self.seller_details.peppol_id).or(scheme.zip(number))

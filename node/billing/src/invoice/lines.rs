@@ -83,6 +83,14 @@ impl Position {
         }
     }
 
+    /// Keeps four decimals of the quantity and six of the price. [`Self::rounding`] makes up for the difference.
+    pub(super) fn drop_decimals(&mut self) {
+        const TEN_THOUSANDTH_HOUR_MS: u64 = 360;
+        self.duration_ms = self.duration_ms.saturating_add(TEN_THOUSANDTH_HOUR_MS - 1);
+        self.duration_ms -= self.duration_ms % TEN_THOUSANDTH_HOUR_MS;
+        self.price_per_hour_nanos = self.price_per_hour_nanos.map(|it| it.saturating_add(500) / 1_000 * 1_000);
+    }
+
     /// As version 1 shows them.
     pub(super) fn hours(&self) -> String {
         let thousandths = self.duration_ms.div_ceil(3_600);

@@ -2,6 +2,10 @@
 
 mod lines;
 mod tax;
+mod exchange;
+mod registers;
+mod france;
+mod peppol;
 mod credit;
 mod document;
 
@@ -16,7 +20,7 @@ use bocage_protocol::{
 use serde::{Deserialize, Serialize};
 
 pub use self::credit::CreditOrder;
-use self::{credit::Credit, lines::Position, tax::Vat};
+use self::{credit::Credit, exchange::NationalVat, france::French, lines::Position, tax::Vat};
 use crate::{
     Business, Buyer, Error, Ledger, Seller, VatRate,
     business::Details,
@@ -24,8 +28,9 @@ use crate::{
     text::{date, plain},
 };
 
-/// Each version has its own templates, because an issued invoice must never change.
-const VERSION: u32 = 2;
+/// An issued invoice must never change. So version 1 has its own templates, and all that version 3 adds to those of
+/// version 2 depends on fields that are absent before it.
+const VERSION: u32 = 3;
 /// The total of an invoice without the buyer's address, in millionths of its currency.
 const SIMPLIFIED_MICROS_MAX: u64 = 100_000_000;
 
@@ -64,6 +69,9 @@ pub struct InvoiceRequest {
     /// Drops the tax treatment of the previous invoice.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub usual_vat: bool,
+    /// The price of one unit of the invoice's currency in the seller's national one, such as `11.25`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exchange_rate: Option<String>,
     /// The buyer's entry in the customer register.
     #[serde(skip)]
     pub customer: Option<Buyer>,
@@ -102,10 +110,14 @@ pub struct Invoice {
     /// The register's entry at the time, by which the next invoice notices a change.
     customer: Option<Buyer>,
     credit: Option<Credit>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    national_vat: Option<NationalVat>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    french: Option<French>,
 }
 
 impl Invoice {
-    /// [`Self::issue`] without the further options, which accepts a buyer without an address.
+    /// [`Self::issue`] without the further options, which accepts a buyer without an address and converts no VAT.
     pub fn new(
         order: &InvoiceOrder,
         operator_id: OperatorId,
@@ -144,8 +156,9 @@ impl Invoice {
         {
             return Err(Error::Invalid(format!("an invoice needs the buyer's address: pass {flags}")));
         }
-        invoice.check_peppol()?;
-        Ok(Some(invoice))
+        let vat = Amount { micros: invoice.vat_micros, currency: invoice.currency };
+        let national_vat = NationalVat::of(vat, &invoice.seller.country, request.exchange_rate.as_deref())?;
+        Self { national_vat, ..invoice }.fit_for_peppol().map(Some)
     }
 
     /// A small domestic invoice to a tenant needs no address.
@@ -205,6 +218,8 @@ impl Invoice {
             buyer_reference: reference.map(|it| plain(it)).unwrap_or_default(),
             customer: request.customer.clone(),
             credit: None,
+            national_vat: None,
+            french: None,
         }))
     }
 

@@ -77,6 +77,11 @@ impl Vat {
         if self.category == REVERSE_CHARGE && buyer.vat_id.is_empty() {
             return Err(Error::Invalid("reverse charge needs the buyer's VAT ID: pass --vat-id".into()));
         }
+        if self.category == REVERSE_CHARGE && seller.vat_id.is_empty() {
+            return Err(Error::Invalid(
+                "reverse charge needs your own VAT ID: set vat_id under [billing] in bocage.toml".into(),
+            ));
+        }
         Ok(())
     }
 

@@ -4,6 +4,7 @@ mod forgeries;
 mod invoices;
 mod margins;
 mod register;
+mod national;
 
 #[track_caller]
 fn rejected<T: std::fmt::Debug>(result: Result<T, impl std::fmt::Display>, reason: &str) {

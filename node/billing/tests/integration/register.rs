@@ -18,17 +18,17 @@ use crate::{
 };
 
 /// The books of one of three hosts. The first is the billing hoster, with a margin of 20%.
-struct Office {
-    hosts: Vec<Host>,
+pub(crate) struct Office {
+    pub(crate) hosts: Vec<Host>,
     seller: usize,
-    settings: String,
+    pub(crate) settings: String,
     customer: Option<Buyer>,
     days: Vec<Statement>,
-    issued: Vec<Invoice>,
+    pub(crate) issued: Vec<Invoice>,
 }
 
 impl Office {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let buyer =
             json!({"name": "Buyer", "street": "Weg 1", "city": "Kassel", "country": "DE", "vat_id": "DE123456789"});
         let (settings, customer) = (format!("{ADDRESS}{TAXED}\n"), from_value(buyer).unwrap());
@@ -36,7 +36,7 @@ impl Office {
     }
 
     /// Invoices after one more day of use.
-    fn invoice(&mut self, request: Value) -> Result<Invoice, Error> {
+    pub(crate) fn invoice(&mut self, request: Value) -> Result<Invoice, Error> {
         self.days.push(with_margin("shop", self.days.len() as u64, &self.hosts, &self.hosts[0], 2_000));
         let mut request: InvoiceRequest = from_value(request).unwrap();
         (request.order.tenant, request.customer) = (self.days[0].tenant, self.customer.clone());
@@ -47,7 +47,7 @@ impl Office {
         Ok(self.record(invoice.unwrap()))
     }
 
-    fn credit(&mut self, index: usize, amount: Option<&str>) -> Result<Invoice, Error> {
+    pub(crate) fn credit(&mut self, index: usize, amount: Option<&str>) -> Result<Invoice, Error> {
         let order = from_value(json!({"reason": format!("#12 #13 {MARKUP}"), "amount": amount})).unwrap();
         let note = self.issued[index].credit_note(&order, &Seller::default(), &self.issued, FOUNDED)?;
         Ok(self.record(note))
@@ -201,8 +201,8 @@ fn credit_notes_and_peppol_invoices_pass_the_en_16931_rules() {
     office.invoice(json!({"hoster": office.hosts[0].operator.operator_id(), "reverse_charge": true})).unwrap();
     let mut all = office.issued;
     for (country, currency, id) in [
-        ("FR", "JPY", "9957:FR00123456789"),
-        ("FR", "KWD", ""),
+        ("CH", "JPY", "9927:CHE123456789"),
+        ("CH", "KWD", ""),
         ("DE", "EUR", "9930:DE123456789"),
         ("BE", "EUR", "0208:0123456749"),
         ("NL", "EUR", "0106:12345678"),
