@@ -3,9 +3,12 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bocage_base::{id::OperatorId, time::Timestamp};
-use bocage_cell::cell::{
-    Description,
-    contract::{Contract, Directive, Takedown, Update},
+use bocage_cell::{
+    cell::{
+        Description,
+        contract::{Contract, Directive, Takedown, Update},
+    },
+    internal::{RULES_OF_OPERATORS, Signer},
 };
 use bocage_membership::identity::Signed;
 
@@ -23,6 +26,8 @@ pub struct Facts {
     pub directive: Option<Signed<Directive>>,
     /// The mesh's members, each with its name and the time of its admission.
     pub members: Arc<[(OperatorId, String, Timestamp)]>,
+    /// The operators that the mesh has excluded.
+    pub excluded: Arc<[OperatorId]>,
 }
 
 /// Runs on each of the app's nodes, because the billing hoster may have reached only one.
@@ -49,10 +54,17 @@ impl Controller for Registrar {
                 && app.members.iter().all(|it| it.operator != *operator)
                 && app.policy.requires.as_ref().is_none_or(|it| it.bars(*operator).is_none())
         });
-        let update = match (facts.directive.as_ref().filter(|it| is_pending(app, it)), newcomer) {
-            (Some(directive), _) => Update::Directive(directive.clone()),
-            (None, Some((operator, name, _))) => Update::Newcomer(*operator, name.clone()),
-            (None, None) => return Action::Idle,
+        let is_witness = app.rules >= RULES_OF_OPERATORS
+            && app.voters().any(|voter| voter == view.me)
+            && contract.orphaned.is_none_or(|orphaned| !orphaned.is_excluded)
+            && contract.witnesses.as_ref().is_none_or(|witnesses| !witnesses.contains(&view.me));
+        let hoster = app.account().and_then(|account| Some(account.hoster.as_ref()?.operator_id));
+        let excluded = hoster.filter(|hoster| is_witness && facts.excluded.contains(hoster));
+        let update = match (facts.directive.as_ref().filter(|it| is_pending(app, it)), excluded, newcomer) {
+            (Some(directive), ..) => Update::Directive(directive.clone()),
+            (None, Some(hoster), _) => Update::Excluded(hoster),
+            (None, None, Some((operator, name, _))) => Update::Newcomer(*operator, name.clone()),
+            (None, None, None) => return Action::Idle,
         };
         self.has_written = view.is_current;
         view.if_current(|| Action::Write(update.replacing(app)))
@@ -66,7 +78,7 @@ impl Controller for Registrar {
 /// The hold that a node enforces. It follows a newer directive at once, so a hold needs no quorum.
 #[must_use]
 pub fn hold(app: &Description, directive: Option<&Signed<Directive>>) -> Option<Signed<Takedown>> {
-    match directive.filter(|it| is_pending(app, it)) {
+    match directive.filter(|it| is_pending(app, it) && Signer::of(it, app) == Some(Signer::Hoster)) {
         Some(directive) => app.account()?.clauses().may_hold.then(|| Directive::hold_on(directive, &app.app))?,
         None => app.contract()?.hold,
     }
@@ -82,10 +94,10 @@ pub fn unbilled_from(app: &Description) -> Option<Timestamp> {
 /// Whether it binds the app, and the cell has yet to apply it.
 fn is_pending(app: &Description, signed: &Signed<Directive>) -> bool {
     app.account().zip(signed.open().ok()).is_some_and(|(account, directive)| {
-        account.hoster.as_ref().is_some_and(|it| signed.key() == it.node.into())
-            && directive.tenant == app.tenant
+        directive.tenant == app.tenant
             && directive.serial >= account.suspension_serial
             && app.contract().is_none_or(|it| directive.serial > it.serial)
+            && Signer::of(signed, app).is_some()
     })
 }
 
@@ -154,8 +166,10 @@ mod tests {
             ("excluded", |it| it.app.policy.requires.get_or_insert_default().exclude_operators.push(NEW), false),
         ];
         for (name, change, expected) in cases {
-            let (mut world, facts) =
-                (World::new(), Facts { directive: None, members: [(NEW, "new".into(), at(5))].into() });
+            let (mut world, facts) = (
+                World::new(),
+                Facts { directive: None, members: [(NEW, "new".into(), at(5))].into(), ..Facts::default() },
+            );
             set(&mut world, |_| ());
             change(&mut world);
             assert_eq!(Registrar::default().step(&world.view(true), &facts) != Action::Idle, expected, "{name}");

@@ -20,6 +20,7 @@ pub mod contract;
 pub mod subdomains;
 pub mod ports;
 mod operation;
+mod pause;
 
 #[cfg(test)]
 mod testing;
@@ -45,6 +46,7 @@ pub mod internal {
     pub use crate::{
         backup::lag::{Lag, LagWatch},
         operation::{Copier, CopyFacts},
+        pause::{Exposure, Hindrance, Hosted, Pauser, Progress, exposure, hindrance},
     };
 
     /// Makes `plan` the next backup plan of `app`, which continues its archive if the target is the same.

@@ -12,9 +12,16 @@ pub mod manifest;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cell::{
+        contract::signer::{Orphaned, Signer},
+        state::rules::RULES_OF_OPERATORS,
         successor::{InstanceBudget, Promise, Successor},
         waits::{Wait, Waits, Wanted},
     };
+
+    /// Voters that are absent for a reboot.
+    pub mod pause {
+        pub use crate::cell::{pause::*, state::rules::RULES_OF_PAUSES};
+    }
 
     /// Restores, undeletes and imports.
     pub mod operation {

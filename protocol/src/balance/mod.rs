@@ -20,6 +20,7 @@ use crate::{
     codec::Blob,
     id::{CellId, NodeId, ReplicaId},
     identity::{Certified, NodeIdentity},
+    internal::pause::Pauses,
     interned::InternedMap,
     lease::Leases,
     machine::Deadline,
@@ -93,6 +94,12 @@ impl Parts<'_> {
         millis(self.period() * 3).div_ceil(millis(ROUND_MIN)).next_power_of_two() * millis(ROUND_MIN)
     }
 
+    /// The shares leave out a node that is down, so its reboot would put others above the cap.
+    fn has_pause(self) -> bool {
+        let mut apps = self.cells.ids().filter_map(|cell| self.cells.description(cell));
+        apps.any(|app| Pauses::of(&app).under_way().is_some())
+    }
+
     fn is_local(self, node: &Certified) -> bool {
         node.standing.jurisdiction == self.identity.certificate().jurisdiction
     }
@@ -119,6 +126,8 @@ pub(crate) struct Balance {
     /// The last report, and when to renew it.
     published: Option<(Blob, Instant)>,
     report_due: Option<Instant>,
+    /// Until then, a node that has just started may lack the others' reports, and overrate its own share.
+    informed_from: Instant,
     /// When the next round begins, and its number.
     round_due: Option<(Instant, u64)>,
     recheck: BTreeSet<CellId>,
@@ -140,6 +149,7 @@ impl Balance {
             published: None,
             // Late enough for the mesh's size to be known.
             report_due: Some(now.instant + PERIOD_MIN),
+            informed_from: now.instant + PERIOD_MIN * 2,
             round_due: None,
             recheck: BTreeSet::new(),
             recheck_due: None,
@@ -266,7 +276,9 @@ impl Balance {
         if let Some((_, round)) = self.round_due.take_if(|(due, _)| *due <= now.instant)
             && self.shares(parts).has_excess()
         {
-            actions.extend(self.review(now, parts, parts.cells.ids().collect(), Some(round)));
+            if now.instant >= self.informed_from && !parts.has_pause() {
+                actions.extend(self.review(now, parts, parts.cells.ids().collect(), Some(round)));
+            }
             self.await_round(now, parts);
         }
         if self.recheck_due.take_if(|due| *due <= now.instant).is_some() {

@@ -7,7 +7,7 @@ use crate::{
     capacity::{Capabilities, Role},
     cell::Need,
     id::{CellId, NodeId, TenantId},
-    internal::{Reserve, Wait, Waits, Wanted},
+    internal::{Reserve, Wait, Waits, Wanted, pause::Pauses},
     machine::Machine as _,
     reserve::{self, Conditions, Step},
     resources::Resources,
@@ -69,7 +69,8 @@ impl Node {
                 Step::GiveUp(cell, objection) => self.hand(HandOver::Balance(balance::Event::GiveUp(cell, objection))),
             }
         }
-        self.market.set_reserve(now, self.reserves.reserve());
+        let reserve = self.kept_reserve();
+        self.market.set_reserve(now, &reserve);
         self.agenda.set(Part::Market, self.market.poll_timeout());
     }
 
@@ -79,7 +80,11 @@ impl Node {
 
     /// What new work must leave free.
     pub(super) fn kept_reserve(&mut self) -> Reserve {
-        if self.keeps_reserves() { self.reserves.reserve().clone() } else { Reserve::default() }
+        match self.host.terms() {
+            _ if !self.keeps_reserves() => Reserve::default(),
+            Some(terms) if self.reserves.is_paused() => Reserve::all_of(&terms.total),
+            _ => self.reserves.reserve().clone(),
+        }
     }
 
     /// The room that a request may use.
@@ -90,7 +95,7 @@ impl Node {
         let cell = CellId(purpose.0);
         let is_urgent = match roles[..] {
             [(Role::Instance, size)] => self.is_failover(from, cell, &size),
-            [(Role::Learn, _)] => self.is_repair(*tenant, cell),
+            [(Role::Learn, _)] => !self.reserves.is_paused() && self.is_repair(*tenant, cell),
             _ => false,
         };
         if !is_urgent {
@@ -102,7 +107,12 @@ impl Node {
 
     fn is_failover(&self, from: NodeId, cell: CellId, size: &Resources) -> bool {
         self.cells.description(cell).is_some_and(|app| {
-            app.voters().any(|voter| voter == from)
+            // A leader asks a paused voter to become the writer only if no other can.
+            let is_open = !self.reserves.is_paused()
+                || app.policy.has_volumes()
+                || Pauses::of(&app).returns_to() == Some(self.identity.node());
+            is_open
+                && app.voters().any(|voter| voter == from)
                 && app.policy.instance == *size
                 && reserve::is_failover(&app, |node| self.is_gone(node))
         })

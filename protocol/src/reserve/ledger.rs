@@ -9,7 +9,10 @@ use crate::{
     capacity::{Capabilities, Terms},
     cell::Description,
     id::{CellId, NodeId, OperatorId},
-    internal::{Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, Waits, Wanted, needs_successor},
+    internal::{
+        Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, Waits, Wanted, needs_successor, pause::Pauses,
+        without_cpu,
+    },
     resources::Resources,
 };
 
@@ -19,6 +22,8 @@ pub struct Ledger {
     pub(super) me: NodeId,
     shares: BTreeMap<CellId, Share>,
     pub(super) apps: BTreeMap<CellId, App>,
+    /// The cells in which this node has begun a pause.
+    pub(super) paused: BTreeSet<CellId>,
 }
 
 /// This node's part of the room for an app's replacement replicas.
@@ -41,6 +46,10 @@ pub(super) struct App {
     pub(super) is_stranded: bool,
     /// The record holds a promise of this node, in force or not.
     pub(super) is_signed_here: bool,
+    /// A voter pauses. The promise stays as it is, so that the same reserves hold afterwards.
+    pub(super) is_frozen: bool,
+    /// The size of the instance, if it is here only until its own node is back.
+    pub(super) visitor: Option<Resources>,
     price_limit: Option<InstanceBudget>,
     /// This node's disk has failed or is full, or its hoster wants the app gone.
     is_unfit: bool,
@@ -50,7 +59,7 @@ impl Ledger {
     /// For a node with these apps.
     #[must_use]
     pub fn of<'a>(me: NodeId, apps: impl IntoIterator<Item = &'a Arc<Description>>) -> Self {
-        let mut ledger = Self { me, shares: BTreeMap::new(), apps: BTreeMap::new() };
+        let mut ledger = Self { me, shares: BTreeMap::new(), apps: BTreeMap::new(), paused: BTreeSet::new() };
         for app in apps {
             ledger.update(app.cell, Some(app));
         }
@@ -59,14 +68,27 @@ impl Ledger {
 
     /// Takes in an app's state, or with `None` its departure. Returns whether the ledger has or had anything of it.
     pub(super) fn update(&mut self, cell: CellId, app: Option<&Arc<Description>>) -> bool {
-        let had_share = self.shares.remove(&cell).is_some();
-        let had_app = self.apps.remove(&cell).is_some();
+        let had_any = self.has(cell);
+        self.shares.remove(&cell);
+        self.apps.remove(&cell);
+        self.paused.remove(&cell);
         let Some(app) = app.filter(|app| app.removed.is_none() && app.voters().any(|voter| voter == self.me)) else {
-            return had_share || had_app;
+            return had_any;
         };
         self.shares.extend(Share::of(self.me, app).map(|share| (cell, share)));
-        self.apps.extend(App::of(self.me, app).map(|app| (cell, app)));
-        had_share || had_app || self.shares.contains_key(&cell) || self.apps.contains_key(&cell)
+        let pauses = Pauses::of(app);
+        self.apps.extend(App::of(self.me, app, &pauses).map(|app| (cell, app)));
+        self.paused.extend(pauses.under_way().filter(|claim| claim.node == self.me).map(|_| cell));
+        had_any || self.has(cell)
+    }
+
+    fn has(&self, cell: CellId) -> bool {
+        self.shares.contains_key(&cell) || self.apps.contains_key(&cell) || self.paused.contains(&cell)
+    }
+
+    /// The room that the instances of paused nodes take here.
+    pub(super) fn lent(&self) -> Resources {
+        self.apps.values().filter_map(|app| app.visitor).fold(Resources::default(), |sum, size| sum.plus(&size))
     }
 
     /// The committed promises of this node.
@@ -110,7 +132,7 @@ impl Share {
 }
 
 impl App {
-    fn of(me: NodeId, app: &Arc<Description>) -> Option<Self> {
+    fn of(me: NodeId, app: &Arc<Description>, pauses: &Pauses) -> Option<Self> {
         let is_signed_here = Promise::is_signed_by(app, me);
         let was_stopped = app.policy.scale.max == 0 && Promise::has_been_wanted(app);
         if !is_signed_here && !was_stopped && !Successor::is_needed_by(app) {
@@ -121,10 +143,15 @@ impl App {
         let is_broken = app.data().is_some_and(|data| data.of(replica).is_some_and(|copy| copy.state.is_broken()));
         let eviction = app.hosting.as_ref().and_then(|hosting| hosting.evictions.get(&me));
         let is_evicted = eviction.is_some_and(|eviction| eviction.replica == Some(replica));
+        let pause = pauses.under_way();
+        let is_visiting = pause.is_some_and(|claim| claim.is_home && claim.node != me)
+            && app.leases.iter().any(|lease| lease.node == me);
         Some(Self {
             description: Arc::clone(app),
             wanted: Promise::wanted_by(app),
-            successor: Successor::of(app),
+            successor: if pause.is_some() { Successor::recorded(app) } else { Successor::of(app) },
+            is_frozen: pause.is_some(),
+            visitor: is_visiting.then(|| without_cpu(&app.policy.instance)),
             is_stranded: app.leases.is_empty()
                 && Successor::is_needed_by(app)
                 && Waits::of(app).for_a(Wanted::Instance).next().is_some(),

@@ -114,6 +114,11 @@ impl Reserves {
         }
     }
 
+    /// Whether the node takes no work, because it is pausing or its instances have yet to return.
+    pub(crate) fn is_paused(&self) -> bool {
+        !self.ledger.paused.is_empty()
+    }
+
     /// What new work must leave free.
     pub(crate) fn reserve(&mut self) -> &Reserve {
         self.reserve.get_or_insert_with(|| {
@@ -206,7 +211,7 @@ impl Reserves {
         action.filter(|_| waiting.is_none()).map(|action| Step::Propose(description, action))
     }
 
-    /// Begins at most one move, and none while another of this node's is under way.
+    /// Begins at most one move, and none during a pause or while another of this node's is under way.
     fn relieve(
         &mut self,
         now: Instant,
@@ -228,7 +233,8 @@ impl Reserves {
         self.relief_due = now + RELIEF_EVERY;
         self.review_at(self.relief_due);
         let me = self.ledger.me;
-        if self.ledger.apps.values().any(|app| app.description.moves().any(|(_, node)| node == me)) {
+        let is_busy = |app: &App| app.is_frozen || app.description.moves().any(|(_, node)| node == me);
+        if self.ledger.apps.values().any(is_busy) {
             return None;
         }
         let moves = relief::moves(&self.ledger, node, verdict, |cell| self.recent(now, cell), &mesh());
@@ -248,6 +254,7 @@ impl Reserves {
 fn write_for(me: NodeId, app: &App, stance: Stance) -> Option<HostAction> {
     let description = &app.description;
     match stance {
+        _ if app.is_frozen => None,
         Stance::Promises(promise) => {
             let is_recorded = app.successor == Some(Successor { node: me, promise });
             (!is_recorded).then(|| Promise::action(Some(promise), description))

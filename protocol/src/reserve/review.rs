@@ -73,12 +73,13 @@ impl Conditions<'_> {
     /// Whether the app is stranded, or runs and no reachable node has promised to take it over.
     pub(super) fn is_vacant(&self, me: NodeId, app: &App) -> bool {
         let lacks_successor = app.successor.is_none_or(|successor| !self.reaches(me, successor.node));
-        app.is_stranded || (app.wanted.is_some() && lacks_successor)
+        !app.is_frozen && (app.is_stranded || (app.wanted.is_some() && lacks_successor))
     }
 }
 
 pub(super) fn review(ledger: &Ledger, node: &Conditions<'_>, recent: impl Fn(CellId) -> Recent) -> Verdict {
-    let (me, room) = (ledger.me, node.room());
+    // Visitors leave again, so no promise is withdrawn for them.
+    let (me, room) = (ledger.me, node.room().plus(&ledger.lent()));
     let mut verdict = Verdict::default();
     let shortage = |reserve: &Reserve, promise: &Promise, room: &Resources| {
         let obstacle = Obstacle::of_room(room, &reserve.total_with(promise.domains, &promise.size));
@@ -123,6 +124,7 @@ pub(super) fn review(ledger: &Ledger, node: &Conditions<'_>, recent: impl Fn(Cel
         verdict.decide(*cell, promise, obstacle);
     }
     verdict.mark_jurisdictions(&room);
+    verdict.mark_lent(ledger, &node.room());
     verdict
 }
 
@@ -141,6 +143,23 @@ impl Verdict {
             self.promised.add(promise.domains, &promise.size);
         }
         self.stances.insert(cell, obstacle.map_or(Stance::Promises(promise), Stance::Refuses));
+    }
+
+    /// `room` is what the visitors leave free.
+    fn mark_lent(&mut self, ledger: &Ledger, room: &Resources) {
+        let mut unused = Reserve::default();
+        for (cell, stance) in &self.stances {
+            if let (Stance::Promises(promise), None) = (stance, ledger.apps[cell].visitor) {
+                unused.add(promise.domains, &promise.size);
+            }
+        }
+        let has_visitors = ledger.lent() != Resources::default();
+        for stance in self.stances.values_mut() {
+            if let Stance::Promises(promise) = stance {
+                promise.is_lent = has_visitors && !room.covers(&unused.for_loss_of(promise.domains));
+                promise.covers_jurisdiction &= !has_visitors;
+            }
+        }
     }
 
     fn mark_jurisdictions(&mut self, room: &Resources) {

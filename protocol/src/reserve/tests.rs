@@ -12,7 +12,10 @@ use crate::{
         state::RULES_MAX,
     },
     codec,
-    internal::Obstacle,
+    internal::{
+        Obstacle,
+        pause::{Claim, Pauses, Stage},
+    },
     placement::{Grade, Volume},
     shares::Reporter,
 };
@@ -336,4 +339,25 @@ fn a_host_recognises_a_failover_from_its_own_replica() {
         let is_gone = |node| world.lost.iter().any(|host| world.hosts[*host].node() == node);
         assert_eq!(is_failover(&world.apps[0], is_gone), expected, "{name}");
     }
+}
+
+#[test]
+fn a_pause_withdraws_no_promise_and_marks_those_whose_room_it_uses() {
+    let mut world = World::new(100, &[0, 2]);
+    let promises = |world: &World| [0, 1].map(|app| Successor::recorded(&world.apps[app]).map(|it| it.promise.is_lent));
+    assert_eq!(promises(world.run(3)), [Some(false); 2]);
+
+    let (home, me) = (world.hosts[0].node(), world.hosts[ME].node());
+    let claim = Claim { node: home, stage: Stage::Absent, until: FOUNDED, serial: 1, turn_began: None, is_home: true };
+    let pause = |world: &mut World, claims: Vec<Claim>, writer, free_mib| {
+        let value = codec::encode(&Pauses { claims, ..Pauses::default() });
+        world.annotate(0, 0, HostAction::Annotate { key: Pauses::KEY.into(), expected: 0, value });
+        (world.apps[0].leases[0].node, world.free_mib) = (writer, free_mib);
+    };
+    pause(&mut world, vec![claim], me, 0);
+    assert_eq!(promises(world.run(600)), [Some(false), Some(true)]);
+    assert!(world.apps.iter().all(|app| Successor::dependable(app).is_none()) && world.moves.is_empty());
+
+    pause(&mut world, Vec::new(), home, 100);
+    assert!(world.run(1).apps.iter().all(|app| Successor::dependable(app).is_some()));
 }

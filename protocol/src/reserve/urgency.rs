@@ -3,19 +3,21 @@
 use crate::{
     cell::{Cause, Description, InstanceState, LeaseInfo, Placement, data::DataState},
     id::NodeId,
-    internal::Promise,
+    internal::{Promise, pause::Pauses},
 };
 
 /// Whether a new instance would replace one that is lost or must leave. `is_gone` is true of a node that is
 /// unreachable or drains.
 pub(crate) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool) -> bool {
     let data = app.data().filter(|_| app.policy.has_volumes()).unwrap_or_default();
+    let pauses = Pauses::of(app);
     let must_leave = |lease: &LeaseInfo| {
         let replica = app.members.iter().rfind(|member| member.node == lease.node);
         let copy = replica.and_then(|member| data.of(member.replica));
         let eviction = app.hosting.as_ref().and_then(|hosting| hosting.evictions.get(&lease.node));
         let placement = Placement::Instance(lease.instance.number);
         is_gone(lease.node)
+            || pauses.moves(lease, &app.policy, app.leases.iter())
             || matches!(lease.state, InstanceState::Failed(_))
             || copy.is_some_and(|report| report.state != DataState::Current)
             || (app.policy.has_volumes() && replica.is_none_or(|member| !member.votes))

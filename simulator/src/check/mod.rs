@@ -22,3 +22,4 @@ pub(crate) mod restores;
 pub(crate) mod rollouts;
 pub(crate) mod volumes;
 pub(crate) mod reserves;
+pub(crate) mod pauses;

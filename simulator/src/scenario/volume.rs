@@ -93,6 +93,8 @@ pub enum VolumeFaultKind {
     Silence,
     /// The tenant runs `bocage recover`.
     Recover,
+    /// The operator runs `bocage node pause`, and then switches the machine off. Without `for_s`, it never returns.
+    Pause,
 }
 
 /// Of several nodes with the role, one without a fault is drawn.
@@ -182,6 +184,7 @@ impl VolumeFault {
             ("for_s", self.for_s.is_some() && !self.what.lasts(), "this fault happens at once: remove for_s"),
             ("for_s", self.for_s == Some(0), "for_s = 0 has no effect: omit it or raise it"),
             ("for_s", ends_s > duration_s, "the fault must end within duration_s: lower for_s"),
+            ("for_s", self.what == VolumeFaultKind::Pause && self.for_s > Some(3_000), "a pause lasts at most 3000 s"),
             ("who", has_node && self.who.is_none(), "who is missing: writer, standby, leader, learner or spare"),
             ("who", !has_node && self.who.is_some(), "this fault affects no single node: remove who"),
         ];

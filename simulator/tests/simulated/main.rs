@@ -9,6 +9,7 @@ mod round_trips;
 mod converge;
 mod countries;
 mod crowd;
+mod pauses;
 mod placing_crowd;
 mod cut;
 mod dominance;

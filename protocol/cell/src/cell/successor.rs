@@ -16,6 +16,7 @@ use minicbor::{Decode, Encode};
 
 use super::{
     Annotation, Description, HostAction, LeaseInfo, Member,
+    pause::Pauses,
     waits::{Waits, Wanted},
 };
 
@@ -36,6 +37,9 @@ pub struct Promise {
     /// so it changes as the voter fills up.
     #[n(4)]
     pub covers_jurisdiction: bool,
+    /// The instances of a paused node are using the room. It is free again when they return.
+    #[cbor(n(5), default)]
+    pub is_lent: bool,
 }
 
 /// A promise that is in force.
@@ -68,6 +72,7 @@ impl Promise {
             jurisdiction: writer.jurisdiction,
             size: without_cpu(&app.policy.instance),
             covers_jurisdiction: false,
+            is_lent: false,
         })
     }
 
@@ -117,6 +122,19 @@ impl Successor {
     pub fn of(app: &Description) -> Option<Self> {
         let record = app.annotation(Promise::KEY).filter(|_| app.removed.is_none());
         Self::in_force(record?, &app.policy, app.members.iter(), app.leases.iter())
+    }
+
+    /// The successor that could take over now. No promise is kept while a voter pauses.
+    #[must_use]
+    pub fn dependable(app: &Description) -> Option<Self> {
+        Self::of(app).filter(|successor| !successor.promise.is_lent && Pauses::of(app).under_way().is_none())
+    }
+
+    /// The last promise, even if the instance has moved. After a pause it is in force again.
+    #[must_use]
+    pub fn recorded(app: &Description) -> Option<Self> {
+        let record = app.annotation(Promise::KEY)?;
+        Some(Self { node: record.by, promise: Promise::read(record)? })
     }
 
     /// A promise outlasts the writer's lease, because that is when it is needed.

@@ -77,6 +77,20 @@ impl Domains {
 }
 
 impl Reserve {
+    /// Leaves nothing of an offer for new work.
+    #[must_use]
+    pub fn all_of(offer: &Resources) -> Self {
+        let total = Resources { cpu_millis: 0, ..*offer };
+        Self { total, by_domain: [(Domain::default(), total)].into() }
+    }
+
+    /// What the failure of a node in `domains` could bring.
+    #[must_use]
+    pub fn for_loss_of(&self, domains: Domains) -> Resources {
+        let sums = domains.both().map(|domain| self.by_domain.get(&domain).copied().unwrap_or_default());
+        larger(&sums[0], &sums[1])
+    }
+
     /// The room to keep free.
     #[must_use]
     pub const fn total(&self) -> Resources {

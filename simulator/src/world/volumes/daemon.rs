@@ -86,6 +86,7 @@ impl World {
     /// The daemon has died.
     pub(in crate::world) fn forget_volumes(&mut self, node: u32) {
         self.volumes.told.remove(&node);
+        self.forget_pause(node);
         for volume in self.volumes.apps.values_mut() {
             volume.views.remove(&node);
         }

@@ -75,9 +75,10 @@ impl World {
         self.tally.count("volume_faults");
         self.watch_fault(app, what, for_s);
         let until = match for_s {
+            _ if what == Kind::Pause => self.end_of_faults(),
             Some(for_s) => self.at + for_s * SECOND,
             None if matches!(what, Kind::DiskFailed | Kind::DiskFull | Kind::RunnerDown | Kind::Evict) => u64::MAX,
-            None if what.lasts() => self.stood.unwrap_or(0) + self.scenario.duration_s * SECOND,
+            None if what.lasts() => self.end_of_faults(),
             None => self.at,
         };
         self.volumes.faults.push(Held { app, node, what, began: self.at, until });
@@ -89,6 +90,7 @@ impl World {
                 return groups.for_each(|group| group.replicas.retain(|at, _| Some(*at) != node));
             }
             Kind::Recover => return self.survey_volume(Attempt::first(app)),
+            Kind::Pause => return node.into_iter().for_each(|node| self.order_pause(node, for_s)),
             Kind::Drain => (What::Drain, None),
             Kind::Crash => (What::Crash, None),
             Kind::Power => (What::Power, None),
@@ -105,6 +107,10 @@ impl World {
         };
         let at_s = (self.at - self.stood.unwrap_or(0)) / SECOND;
         self.add_fault(Fault { for_s, who: only(node), from, ..Fault::new(at_s, what) });
+    }
+
+    pub(super) fn end_of_faults(&self) -> u64 {
+        self.stood.unwrap_or(0) + self.scenario.duration_s * SECOND
     }
 
     /// The faults of a kind that the node has now.

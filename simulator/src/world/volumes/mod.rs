@@ -7,6 +7,7 @@ mod recover;
 mod watch;
 mod truth;
 mod reserves;
+mod pauses;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,6 +39,7 @@ pub(super) struct Volumes {
     faults: Vec<faults::Held>,
     /// By node.
     told: BTreeMap<u32, daemon::Told>,
+    pauses: pauses::Pauses,
     is_ending: bool,
     backing: crate::check::reserves::Backing,
     /// The share of all memory that instances and replicas had when the faults began.
@@ -136,6 +138,7 @@ impl World {
             self.tend_pods(app, &wrote);
             self.watch_volume(app, &wrote);
         }
+        self.tend_pauses();
         if is_second {
             self.running().into_iter().for_each(|node| self.advertise(node));
             self.watch_backing();

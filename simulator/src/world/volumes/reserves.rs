@@ -18,7 +18,7 @@ const OBJECTION_MAX: u64 = 2 * SECOND;
 
 impl World {
     /// The newest description of each app with a volume.
-    fn volume_views(&self) -> impl Iterator<Item = (u32, &Description)> {
+    pub(super) fn volume_views(&self) -> impl Iterator<Item = (u32, &Description)> {
         self.volumes.apps.iter().filter_map(|(app, volume)| Some((*app, volume.newest.as_deref()?)))
     }
 
@@ -46,7 +46,7 @@ impl World {
     fn promised_successor(&self, app: u32) -> Option<u32> {
         let view = self.volume(app).newest.as_ref()?;
         let is_whole = self.serving_voters(app, view).count() == view.voters().count();
-        Successor::of(view).filter(|_| is_whole).map(|successor| self.numbers[&successor.node])
+        Successor::dependable(view).filter(|_| is_whole).map(|successor| self.numbers[&successor.node])
     }
 
     pub(super) fn watch_failover(&mut self, app: u32, has_written: bool) {
@@ -110,7 +110,7 @@ impl World {
         }
         for node in self.members().into_iter().filter(|node| self.is_responsive(*node)).collect::<Vec<_>>() {
             let promise = |(app, view): (u32, &Description)| {
-                let successor = Successor::of(view).filter(|successor| self.numbers[&successor.node] == node)?;
+                let successor = Successor::dependable(view).filter(|it| self.numbers[&it.node] == node)?;
                 // Without a quorum it could not be withdrawn.
                 let has_quorum = self.serving_voters(app, view).count() > view.voters().count() / 2;
                 let size = Resources { cpu_millis: 0, ..view.policy.instance };

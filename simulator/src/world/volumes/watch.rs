@@ -127,6 +127,7 @@ impl World {
         if before.volume_epoch() == view.volume_epoch() {
             let (before, after) = (self.numbered(before.voters()), self.numbered(view.voters()));
             let found = self.volume(app).watch.promises.swapped(self.at, &before, &after);
+            let found = found.and(self.volumes.pauses.turns.swapped(self.at, &before, &after));
             self.note_volume(app, Property::Always, found);
         } else {
             self.tally.count("volume_recoveries");

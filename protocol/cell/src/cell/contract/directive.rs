@@ -1,7 +1,7 @@
 //! The statements that hosters sign about a tenant.
 
 use bocage_base::{id::TenantId, time::Timestamp};
-use bocage_membership::identity::{Signed, Statement};
+use bocage_membership::identity::{NodeCertificate, Signed, Statement};
 use minicbor::{Decode, Encode};
 
 /// Apps of one tenant that are held by name. Beyond it, the hoster holds all of them.
@@ -9,7 +9,7 @@ pub const HOLDS_MAX: usize = 64;
 /// The encoding of a hold or a refusal.
 const TAKEDOWN_BYTES_MAX: usize = 768;
 
-/// All that a billing hoster has ordered for one tenant. It binds only the apps that name its signer.
+/// All that a billing hoster has ordered for one tenant. It binds only the apps that this hoster bills.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct Directive {
@@ -29,6 +29,12 @@ pub struct Directive {
     pub holds: Vec<Signed<Takedown>>,
     #[n(5)]
     pub is_trial_over: bool,
+    /// Its signer's, with which it binds the apps that name another node of the same operator.
+    #[n(6)]
+    pub certificate: Option<Signed<NodeCertificate>>,
+    /// When the hoster announced that it leaves the mesh.
+    #[n(7)]
+    pub leaves: Option<Timestamp>,
 }
 
 impl Statement for Directive {

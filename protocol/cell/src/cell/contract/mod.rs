@@ -4,8 +4,12 @@
 //! keeps the result as its [`Contract`].
 
 mod directive;
+pub(crate) mod signer;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bocage_base::{
     codec,
@@ -58,6 +62,14 @@ pub struct Contract {
     /// See [`Intent::needs_hoster`](super::rollout::Intent::needs_hoster).
     #[n(9)]
     pub needs_hoster: bool,
+    /// For Bocage's own crates.
+    #[doc(hidden)]
+    #[n(10)]
+    pub orphaned: Option<signer::Orphaned>,
+    /// The voters that have reported the billing hoster's exclusion. For Bocage's own crates.
+    #[doc(hidden)]
+    #[n(11)]
+    pub witnesses: Option<BTreeSet<NodeId>>,
 }
 
 /// The value of an annotation under [`Contract::KEY`].
@@ -72,6 +84,9 @@ pub enum Update {
     /// An operator has joined the mesh under this name.
     #[n(2)]
     Newcomer(#[n(0)] OperatorId, #[n(1)] String),
+    /// A voter has seen the mesh exclude this operator, which is the app's billing hoster. From rules 30 on.
+    #[n(3)]
+    Excluded(#[n(0)] OperatorId),
 }
 
 impl Contract {

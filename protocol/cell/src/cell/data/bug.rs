@@ -38,6 +38,10 @@ pub enum DataBug {
     LongestTime,
     /// A successor promises room, and lets new work use it.
     MissingReserve,
+    /// A voter pauses without waiting for its turn.
+    IgnoredTurn,
+    /// Nodes claim their turns to pause in different orders.
+    UnorderedClaims,
 }
 
 thread_local! {

@@ -211,6 +211,30 @@ pub enum Incident {
         #[n(0)]
         error: String,
     },
+    /// A voter is absent for maintenance, and has promised to be back by `until`.
+    #[n(64)]
+    Paused {
+        #[n(0)]
+        at: Location,
+        #[n(1)]
+        until: Timestamp,
+    },
+    /// The reporting node's copy of the volumes cannot restore the times before `before`, although it should.
+    #[n(65)]
+    HistoryLost {
+        #[n(0)]
+        before: Timestamp,
+        #[n(1)]
+        reason: String,
+    },
+    /// The billing hoster was excluded from the mesh, or leaves it.
+    #[n(66)]
+    HosterGone {
+        #[n(0)]
+        operator: String,
+        #[n(1)]
+        is_excluded: bool,
+    },
     /// `None` switches them off.
     #[n(14)]
     BackupsSet {
@@ -293,6 +317,9 @@ impl Incident {
             Self::OperationFailed { .. } => "operation_failed",
             Self::ArchiveGap { .. } => "archive_gap",
             Self::ArchiveBehind { .. } => "archive_behind",
+            Self::HosterGone { .. } => "hoster_gone",
+            Self::Paused { .. } => "paused",
+            Self::HistoryLost { .. } => "history_lost",
             Self::PruneFailed { .. } => "prune_failed",
             Self::BackupsSet { .. } => "backups_set",
             Self::Restored { .. } | Self::RestoredTo { .. } => "restored",

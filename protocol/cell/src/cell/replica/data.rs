@@ -66,6 +66,8 @@ impl<'a> Copies<'a> {
         match own.report.state {
             DataState::Current => self.lacks_release(member) && self.seen.stamp > own.changed + RELEASE_COPY_MAX,
             state if state.is_broken() && self.seen.stamp > own.changed + BROKEN_MAX => true,
+            // Its last report dates from its shutdown.
+            _ if self.is_paused(member) => false,
             // A bucket's replica shows no progress while it checks the chunks that it has.
             DataState::Behind if self.state.policy().is_bucket() => false,
             _ => self.seen.stamp > own.advanced.max(source_since) + NO_PROGRESS_MAX,
@@ -76,9 +78,17 @@ impl<'a> Copies<'a> {
         self.state.joining().is_some_and(|(learner, _)| learner == member.replica && !self.state.holds_data(learner))
     }
 
-    /// Whether an unreachable voter may still return sooner than a new copy would be made. That is worth the risk
-    /// only while every other voter is current.
+    /// Cell time stands still without entries, so the leader's clock ends a pause.
+    pub(super) fn is_paused(self, voter: &Member) -> bool {
+        self.state.pause_of(voter.node).is_some_and(|claim| self.seen.stamp < claim.lapses())
+    }
+
+    /// Whether an unreachable voter has paused, or may still return sooner than a new copy would be made. The latter
+    /// is worth the risk only while every other voter is current.
     pub(super) fn is_awaited(self, voter: &Member) -> bool {
+        if self.is_paused(voter) && !self.is_wiped(voter) {
+            return true;
+        }
         let delays: Vec<_> = self.current().map(|(_, it)| it.report.repair_delay).collect();
         let others = self.state.members().filter(|it| it.votes).count() - 1;
         let gone_for = self.seen.unlinked_for.get(&voter.node);

@@ -48,7 +48,9 @@ pub(super) fn mend(state: &State, seen: &Seen<'_>, steps: &mut Vec<Step>) {
     let is_going = !census.leaving.is_empty() || !census.misplaced.is_empty();
     let enough = if state.removed().is_some() { 0 } else { state.instances_min().max(usize::from(is_going)) };
     if census.live.len() < enough && census.held() < max + usize::from(census.can_relieve(state)) {
-        return steps.push(Step::Seek(Need::instance()));
+        let home = state.returns_to().filter(|_| census.misplaced.iter().any(|lease| seen.lives(lease)));
+        let need = home.map_or(Need::instance(), |home| Need::beside(home.jurisdiction, home.node));
+        return steps.push(Step::Seek(need));
     }
     // No node may have room for what the load needs, so nothing else waits for it.
     let desired = enough.max(state.instances_desired());

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::cell::{
     Brief, Candidate, Command, Evidence, Grant, InstanceState, LeaseInfo, Message, Need, Output, Relief, Repair,
-    Seeking, State,
+    Seeking, State, pause::Stage,
 };
 
 /// The leader looks at its cell so often, and whenever something stirred.
@@ -259,11 +259,13 @@ impl Replica {
         };
         let led_for = self.leading.since.map_or(Duration::ZERO, |(_, since)| self.now.instant.since(since));
         let is_unfit = self.clocks.off && led_for > OFF_LEADS_MAX;
+        let is_absent = state.pause_of(self.me).is_some_and(|claim| claim.stage == Stage::Absent);
+        let is_leaving = self.leading.departs || is_absent || self.leading.is_draining(self.me);
         Seen {
             down: Some(&self.leading.down),
             draining: Some(&self.leading.draining),
             leader: Some(self.me),
-            departs: (self.leading.departs || is_unfit || self.leading.is_draining(self.me)).then_some(self.me),
+            departs: (is_leaving || is_unfit).then_some(self.me),
             unwilling: self.leading.unwilling.keys().copied().collect(),
             unlinked: Some(&self.leading.unlinked),
             missed: self.missed(state),

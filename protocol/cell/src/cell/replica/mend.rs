@@ -40,7 +40,7 @@ pub(super) struct Seen<'a> {
     pub(super) draining: Option<&'a BTreeMap<NodeId, Draining>>,
     /// This node.
     pub(super) leader: Option<NodeId>,
-    /// This node, if it is about to stop, drains or has a wrong clock: another should lead.
+    /// This node, if it is about to stop, drains, is paused or has a wrong clock: another should lead.
     pub(super) departs: Option<NodeId>,
     /// Voters that lately did not take the lead over.
     pub(super) unwilling: BTreeSet<ReplicaId>,
@@ -199,6 +199,7 @@ impl Seen<'_> {
                 && !self.is_down(member.node)
                 && !self.is_unlinked(member.node)
                 && self.drains(state, member.node).is_none()
+                && !state.is_pausing(member.node)
                 && !self.unwilling.contains(&member.replica)
                 && !self.is_wiped(member)
         };

@@ -66,18 +66,23 @@ fn has_stopped(copies @ Copies { state, seen }: Copies<'_>, lease: &LeaseInfo) -
     (is_lost && !is_excused(copies, lease)) || voter.is_none_or(|voter| has_unusable_copy(copies, voter))
 }
 
-/// The voters to ask. One that is leaving or has a full disk is only better than no writer.
+/// The voters to ask. One that is leaving, pauses or has a full disk is only better than no writer.
 fn candidates<'a>(copies @ Copies { state, seen }: Copies<'a>, lease: Option<&LeaseInfo>) -> Vec<&'a Member> {
     let report = |voter: &Member| state.reported(voter.replica).map(|it| &it.report);
     let others = state.members().filter(|it| it.votes && lease.is_none_or(|lease| lease.node != it.node));
     let able = others.filter(|it| copies.is_up(it) && state.policy().is_home(it.jurisdiction));
-    let (fit, mut unfit): (Vec<_>, Vec<_>) = able.partition(|it| {
+    let (mut fit, mut unfit): (Vec<_>, Vec<_>) = able.partition(|it| {
         !state.evicts_member(it)
+            && !state.is_pausing(it.node)
             && seen.drains(state, it.node).is_none()
             && report(it).is_none_or(DataReport::is_in_service)
     });
     unfit.retain(|it| report(it).is_some_and(|report| report.is_in_service() || runs_while_full(report)));
-    if fit.is_empty() && lease.is_none_or(|lease| has_stopped(copies, lease)) { unfit } else { fit }
+    let is_down = lease.is_none_or(|lease| has_stopped(copies, lease));
+    if let Some(home) = state.returns_to().filter(|_| !is_down) {
+        fit.retain(|voter| voter.node == home.node);
+    }
+    if fit.is_empty() && is_down { unfit } else { fit }
 }
 
 fn has_unusable_copy(copies: Copies<'_>, writer: &Member) -> bool {

@@ -111,6 +111,7 @@ impl State {
             bucket_retention: None,
             shards: None,
             operation: None,
+            pauses: None,
             deletion: None,
             contract: None,
             guard: None,

@@ -164,6 +164,7 @@ impl State {
         self.eviction(lease.node).is_some_and(|it| it.instance == Some(lease.instance.number))
             || self.upheld(Placement::Instance(lease.instance.number), lease.node).is_some()
             || self.is_of_named(lease)
+            || self.moves_for_pause(lease)
     }
 
     /// Whether a learner has the data that is stored outside the log.

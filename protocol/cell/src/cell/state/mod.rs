@@ -28,6 +28,7 @@ mod index_rows;
 mod object_lock;
 mod deletion;
 mod operation;
+mod pauses;
 mod volumes;
 mod data_reports;
 mod objections;
@@ -224,6 +225,9 @@ pub struct State {
     /// `None` before rules 30, and unless a restore, undelete or import is open.
     #[n(39)]
     operation: Option<Box<super::operation::Operation>>,
+    /// `None` before rules 30, and until a node first asks to pause.
+    #[n(40)]
+    pauses: Option<Box<super::pause::Pauses>>,
 }
 
 /// What applying an entry did.
@@ -253,10 +257,12 @@ impl State {
     pub fn apply(&mut self, index: u64, entry: &Entry) -> Effects {
         self.advance(index);
         self.go_on_to(entry.stamp);
+        let has_lapsed = self.follow_pauses();
         let effects = self.in_force(entry).and_then(|()| self.obey(index, &entry.command));
         let mut effects = effects.unwrap_or_else(Effects::refused);
         let is_report = effects.head_changed && matches!(entry.command, Command::Report(_));
         effects.head_changed |= self.reserve_objects(is_report);
+        effects.head_changed |= self.follow_pauses() || has_lapsed;
         if effects.head_changed || (matches!(entry.command, Command::Renew(_)) && effects.outcome == Outcome::Done) {
             effects.head_changed |= self.autoscale();
         }

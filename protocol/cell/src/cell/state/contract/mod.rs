@@ -1,8 +1,10 @@
 //! Applies hosters' directives and refusals to the app's [`Contract`].
 //!
-//! `transfer` changes the billing hoster, and `newcomers` announces the operators that join the mesh.
+//! `transfer` changes the billing hoster, `orphans` records that it is gone, and `newcomers` announces the operators
+//! that join the mesh.
 
 mod transfer;
+mod orphans;
 mod newcomers;
 
 use std::time::Duration;
@@ -14,7 +16,10 @@ use bocage_scheduling::placement::Policy;
 use super::{RULES_OF_CONTRACTS, Refusal, State, leases::cut, no};
 use crate::cell::{
     billing::{Account, Trial},
-    contract::{Contract, Directive, TERMINATION_MIN, Takedown, Update},
+    contract::{
+        Contract, Directive, TERMINATION_MIN, Takedown, Update,
+        signer::{Parties, Signer},
+    },
     history::Incident,
 };
 
@@ -33,7 +38,10 @@ impl State {
         }
     }
 
-    pub(super) fn update_contract(&mut self, update: Update) -> Result<(), Refusal> {
+    pub(super) fn update_contract(&mut self, by: NodeId, update: Update) -> Result<(), Refusal> {
+        if let Update::Excluded(operator) = update {
+            return self.report_exclusion(by, operator);
+        }
         self.not_removed()?;
         match update {
             Update::Directive(signed) => self.obey_directive(&signed),
@@ -42,25 +50,40 @@ impl State {
                 self.announce(operator, cut(name));
                 Ok(())
             }
+            Update::Excluded(_) => unreachable!("handled above"),
         }
+    }
+
+    /// `None` unless the directive is genuine and binds this app.
+    fn signer_of(&self, signed: &Signed<Directive>, account: &Account) -> Option<(Signer, Directive)> {
+        let directive = signed.verify().ok().filter(|it| it.tenant == self.tenant)?.into_inner();
+        let is_from_issuer = account.hoster.as_ref().is_some_and(|hoster| signed.key() == hoster.node.into());
+        if !is_from_issuer {
+            directive.certificate.as_ref()?.verify().ok()?;
+        }
+        let parties = Parties { account, contract: self.contract.as_deref(), rules: self.rules, now: self.time };
+        Some((parties.signer(signed, self.members())?, directive))
     }
 
     fn obey_directive(&mut self, signed: &Signed<Directive>) -> Result<(), Refusal> {
         let mut account = self.account().cloned().unwrap_or_default();
-        let hoster = account.hoster.clone().filter(|it| signed.key() == it.node.into());
-        let Some((hoster, directive)) = hoster.zip(signed.verify().ok().filter(|it| it.tenant == self.tenant)) else {
+        let Some((hoster, (signer, directive))) = account.hoster.clone().zip(self.signer_of(signed, &account)) else {
             return Err(no(Code::Unauthorised, "the directive is not from this app's billing hoster"));
         };
         let (clauses, scale) = (account.clauses(), self.own_scale());
         let reason = directive.suspension.as_ref().map(|it| it.0.clone());
         self.give_notice(&mut account, hoster.node, directive.serial, reason)?;
         if let Some((suspension, (_, given))) = account.suspension.as_mut().zip(directive.suspension.as_ref())
+            && signer == Signer::Hoster
             && self.created().is_some_and(|at| *given < at && self.time < at + NEW_APP_AGE_MAX)
         {
             suspension.from = suspension.from.min(self.time.max(*given + Duration::from_millis(hoster.notice_ms)));
             account.start_round();
         }
-        let hold = Directive::hold_on(signed, self.app()).filter(|_| clauses.may_hold);
+        let hold = match signer {
+            Signer::Hoster => Directive::hold_on(signed, self.app()).filter(|_| clauses.may_hold),
+            Signer::Host => self.contract.as_ref().and_then(|contract| contract.hold.clone()),
+        };
         let ending = account.suspension.as_ref().filter(|_| directive.terminates);
         let contract = self.contract.get_or_insert_default();
         let deletion = ending.map(|it| contract.deletion.unwrap_or(it.from.max(self.time) + TERMINATION_MIN));
@@ -70,7 +93,10 @@ impl State {
             deletion.filter(|_| contract.deletion.is_none()).map(|at| Incident::TerminationScheduled { at }),
         ];
         (contract.serial, contract.hold, contract.deletion) = (directive.serial, hold, deletion);
-        contract.trial = clauses.trial.filter(|_| !directive.is_trial_over);
+        if signer == Signer::Hoster {
+            contract.trial = clauses.trial.filter(|_| !directive.is_trial_over);
+            self.follow_departure(directive.leaves.is_some());
+        }
         self.restrict(&mut account, scale);
         self.hosting.get_or_insert_default().account = Some(Box::new(account));
         incidents.iter().flatten().for_each(|incident| self.record_incident(incident));

@@ -36,6 +36,7 @@ impl State {
             && !self.is_bound(account)
         {
             self.record_incident(&Incident::Transferred { operator: hoster.operator.clone() });
+            self.end_orphanhood(account);
             self.adopt_terms(account, mandate, &terms, Some(hoster));
         }
     }
@@ -60,6 +61,7 @@ impl State {
     }
 
     fn is_bound(&self, account: &Account) -> bool {
-        account.suspension.is_some() || self.contract.as_ref().is_some_and(|it| it.hold.is_some())
+        let is_held = self.contract.as_ref().is_some_and(|it| it.hold.is_some());
+        (account.suspension.is_some() || is_held) && !self.is_orphaned()
     }
 }

@@ -20,7 +20,8 @@ use crate::cell::{
 };
 use crate::cell::{
     operation::{Operation, Report},
-    state::rules::RULES_OF_OPERATIONS,
+    pause::Pauses,
+    state::rules::{RULES_OF_OPERATIONS, RULES_OF_PAUSES},
 };
 
 /// The kind and the encoding of an event that a node reports.
@@ -41,12 +42,15 @@ impl State {
             (Rollout::KEY, _) => self.judge(new.by, read(&new.value)?)?,
             (Observations::KEY, _) => self.take_observation(new.by, read(&new.value)?)?,
             (Data::KEY, _) if self.rules >= RULES_OF_DATA => self.take_data_report(new.by, read(&new.value)?)?,
-            (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => self.update_contract(read(&new.value)?)?,
+            (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => {
+                self.update_contract(new.by, read(&new.value)?)?
+            }
             (Shards::KEY, _) if self.keeps_shards() => self.take_shard_report(new.by, read(&new.value)?)?,
             (Appointment::KEY, _) if self.keeps_shards() => self.appoint(new.by, &read(&new.value)?)?,
             (Report::KEY, _) if self.rules >= RULES_OF_OPERATIONS => {
                 self.take_operation_report(new.by, read(&new.value)?)?;
             }
+            (Pauses::KEY, _) if self.rules >= RULES_OF_PAUSES => self.take_pause_request(new.by, read(&new.value)?)?,
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(Incident::FAULT_PROVEN)) if self.rules >= crate::cell::state::RULES_OF_INTEGRITY => {
                 return Err(no(Code::Unauthorised, "naming an operator needs a proof"));
@@ -123,6 +127,12 @@ impl State {
         } else if self.rules >= RULES_OF_OPERATIONS {
             // Any member can write this key.
             hosting.annotations.remove(Operation::KEY);
+        }
+        if let Some(pauses) = &self.pauses {
+            hosting.annotations.insert(Pauses::KEY.into(), annotation(codec::encode(pauses)));
+        } else if self.rules >= RULES_OF_PAUSES {
+            // Under earlier rules, any member could write this key.
+            hosting.annotations.remove(Pauses::KEY);
         }
         if let Some(data) = self.published_data() {
             hosting.annotations.insert(Data::KEY.into(), annotation(codec::encode(&data)));

@@ -43,9 +43,13 @@ impl Story {
     }
 
     pub(super) fn updates(&mut self, update: &Update) -> Outcome {
+        self.updates_through(0, update)
+    }
+
+    fn updates_through(&mut self, voter: usize, update: &Update) -> Outcome {
         let action = HostAction::Annotate { key: Contract::KEY.into(), expected: 0, value: codec::encode(update) };
         self.apply(Command::Report(Signed::seal(
-            &self.host(0).keys,
+            &self.host(voter).keys,
             &HostReport { cell: self.state.cell(), line: 1, action },
         )))
     }
@@ -57,11 +61,13 @@ impl Story {
             |app: &str| Signed::seal(&by.keys, &Takedown::hold(tenant, Some(app.into()), "phishing".into(), now));
         let directive = Directive {
             tenant,
-            serial: self.state.applied(),
+            serial: now.0 + self.state.applied(),
             suspension: orders.contains("suspend").then(|| ("unpaid".into(), now - TERMINATION_MIN)),
             terminates: orders.contains("terminate"),
             holds: vec![hold(if orders.contains("hold") { self.state.app() } else { "another" })],
             is_trial_over: orders.contains("end trial"),
+            certificate: Some(by.certificate.clone()),
+            leaves: orders.contains("leave").then_some(now),
         };
         Update::Directive(Signed::seal(&by.keys, &directive))
     }
@@ -180,4 +186,53 @@ fn a_refusal_is_recorded_once_and_stops_no_other_node() {
     }
     definite(&refusal(story.updates(&update(&app, Some("spam"), now))), Code::Conflict);
     assert_eq!(story.incident_kinds(), "refused refusal_lifted");
+}
+
+#[test]
+fn any_node_of_the_billing_hoster_gives_orders_from_rules_30_on() {
+    let rebuilt = Host::new("hoster", "another site", "FR");
+    let mut story = Story::metered().billed(MAY_HOLD);
+    story.updates(&story.directive(&rebuilt, "hold"));
+    assert_eq!(story.passes(Duration::ZERO), 0);
+    let borrowed = Host { keys: Host::new("thief", "site", "FR").keys, ..rebuilt.clone() };
+    definite(&refusal(story.updates(&story.directive(&borrowed, ""))), Code::Unauthorised);
+
+    let mut older = bucket(RULES_MAX - 1).billed(MAY_HOLD);
+    definite(&refusal(older.updates(&older.directive(&rebuilt, "hold"))), Code::Unauthorised);
+    definite(&refusal(older.updates(&Update::Excluded(hoster().operator.operator_id()))), Code::Invalid);
+}
+
+#[test]
+fn an_app_whose_hoster_is_gone_can_always_transfer() {
+    for is_excluded in [true, false] {
+        let (mut story, next) = (Story::metered().billed(MAY_HOLD), Host::new("next", "site", "DE"));
+        story.is_ordered("hold suspend");
+        assert_eq!(story.passes(NOTICE), 0);
+        if is_excluded {
+            let report = Update::Excluded(hoster().operator.operator_id());
+            story.updates_through(0, &report);
+            definite(&refusal(story.accepts(&next, MAY_HOLD)), Code::Conflict);
+            story.updates_through(1, &report);
+        } else {
+            story.is_ordered("hold suspend leave");
+        }
+        assert_eq!(story.accepts(&next, MAY_HOLD), Outcome::Done);
+        story.statement(&[1; 3]);
+        assert_eq!(story.passes(NOTICE), 20);
+        // Each of the story's directives dates its hold anew.
+        assert_eq!(story.incident_kinds().replace("held ", ""), "hoster_gone transferred");
+        definite(&refusal(story.updates(&story.directive(&story.host(0), "suspend"))), Code::Unauthorised);
+    }
+}
+
+#[test]
+fn the_hosts_of_an_app_without_a_hoster_can_give_notice_but_not_hold_it() {
+    let mut story = Story::metered().billed(MAY_HOLD);
+    story.is_ordered("leave");
+    let stranger = Host::new("stranger", "site", "FR");
+    definite(&refusal(story.updates(&story.directive(&stranger, "suspend"))), Code::Unauthorised);
+    story.updates(&story.directive(&story.host(1), "hold suspend"));
+    assert_eq!((story.passes(Duration::ZERO), story.passes(NOTICE)), (20, 0));
+    story.is_ordered("");
+    definite(&refusal(story.updates(&story.directive(&story.host(1), "suspend"))), Code::Unauthorised);
 }

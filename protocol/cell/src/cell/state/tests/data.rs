@@ -33,7 +33,7 @@ fn action(member: u64, serial: u64, report: DataReport) -> HostAction {
 }
 
 impl Story {
-    fn has_copy(&mut self, host: usize, report: DataReport) {
+    pub(super) fn has_copy(&mut self, host: usize, report: DataReport) {
         let outcome = self.report(&self.host(host), action(host as u64 + 1, self.state.applied(), report));
         assert!(matches!(outcome, Outcome::Written { .. }), "{outcome:?}");
     }

@@ -23,6 +23,7 @@ mod history;
 mod rollouts;
 mod deletion;
 mod operations;
+mod pauses;
 mod captured;
 mod encoding;
 mod any_entry;
