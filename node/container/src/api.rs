@@ -26,6 +26,11 @@ pub struct Features {
     /// It hands over connections to other apps.
     #[serde(default)]
     pub network: bool,
+    /// Of the file system that holds its images, scratch space and volumes.
+    #[serde(default)]
+    pub disk_size_bytes: Option<u64>,
+    #[serde(default)]
+    pub disk_free_bytes: Option<u64>,
 }
 
 /// A [`Launch`] with what only newer runners apply.
@@ -98,6 +103,9 @@ pub struct PodReport {
     /// The services that keep running although their health checks fail, each with the cause.
     #[serde(default)]
     pub unhealthy: std::collections::BTreeMap<String, String>,
+    /// What its running containers have written to block devices. Volumes are not among those.
+    #[serde(default)]
+    pub written_bytes: u64,
 }
 
 /// A [`ServiceStatus`] with what only newer runners report.

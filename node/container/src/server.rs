@@ -168,9 +168,7 @@ impl Runner {
             }
         };
         match request {
-            Request::Info => {
-                reply(&client, Ok(Features { info: self.info().await, options: true, network: true })).await
-            }
+            Request::Info => reply(&client, Ok(self.features().await)).await,
             Request::MissingLayers { owner, digests } => {
                 reply(&client, self.on_thread(move |it| Ok(it.layers.missing(&owner, digests))).await).await
             }
@@ -251,6 +249,13 @@ impl Runner {
     async fn list(self: &Arc<Self>, prefix: &str, client: &UnixStream) -> io::Result<()> {
         let pods: Vec<_> = self.pods.borrow().values().filter(|it| it.name.starts_with(prefix)).cloned().collect();
         reply(client, self.on_thread(move |_| Ok(pods.iter().map(|it| it.report()).collect::<Vec<_>>())).await).await
+    }
+
+    async fn features(self: &Arc<Self>) -> Features {
+        let disk = rustix::fs::statvfs(&self.config.dir).ok();
+        let disk_size_bytes = disk.as_ref().map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
+        let disk_free_bytes = disk.as_ref().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        Features { info: self.info().await, options: true, network: true, disk_size_bytes, disk_free_bytes }
     }
 
     async fn info(self: &Arc<Self>) -> Info {

@@ -1,6 +1,6 @@
 //! Answers the calls on the service's socket.
 use std::{
-    io::{self, BufWriter, Write},
+    io::{self, BufWriter},
     sync::Arc,
     time::Duration,
 };
@@ -19,7 +19,7 @@ use crate::{
     replay,
     replica::command::{Action, Reason},
     service::Shared,
-    socket::{CHUNK_BYTES, Call, Inflow, read_frame, read_json, write_frame, write_json},
+    socket::{CHUNK_BYTES, Call, Inflow, Outflow, read_frame, read_json, write_frame, write_json},
     store::View,
 };
 
@@ -109,6 +109,10 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
             agreed::confirm(Reading { time_ms, is_majority });
             answer(stream, async { Ok(()) }).await
         }
+        Call::WrittenBytes => answer(stream, async { Ok(service.written_bytes()) }).await,
+        Call::IsFetchingHistory(group) => {
+            answer(stream, async { Ok(service.group(group)?.is_fetching_history()) }).await
+        }
         Call::PurgeVolume(group, name) => {
             answer(stream, async { service.group(group)?.purge_volume(name).await }).await
         }
@@ -148,6 +152,7 @@ async fn accept(service: &Shared, from: Node, mut stream: UnixStream) -> io::Res
         }
         Purpose::Image(group) => Ok(service.group(group)?.serve_image(from, stream).await?),
         Purpose::Seed(group, request) => Ok(service.group(group)?.serve_seed(from, request, stream).await?),
+        Purpose::History(group, before_ms) => Ok(service.group(group)?.serve_history(from, before_ms, stream).await?),
         Purpose::Snapshot(group, content) => Ok(service.group(group)?.serve_blob(from, content, stream).await?),
     }
 }
@@ -203,21 +208,4 @@ async fn upload<F: Future<Output = Result<Snapshot>>>(
         result = Box::pin(work(Inflow::new(chunks))) => result,
     };
     write_json(&mut connection, &result).await
-}
-
-/// Passes an archive from a blocking thread to its connection.
-struct Outflow(mpsc::Sender<Vec<u8>>);
-
-impl Write for Outflow {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
-        if !chunk.is_empty() {
-            self.0.blocking_send(chunk.to_vec()).or(Err(io::ErrorKind::BrokenPipe))?;
-        }
-        Ok(chunk.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }

@@ -37,6 +37,10 @@ pub struct Guard {
     pub has_left: bool,
     #[cbor(n(6), with = "minicbor::bytes")]
     pub(crate) tenant: Option<[u8; 32]>,
+    /// A member has paused, and will need the log.
+    #[cbor(n(7), default)]
+    #[serde(default)]
+    pub(crate) has_paused_member: bool,
 }
 
 impl Guard {
@@ -53,6 +57,7 @@ impl Guard {
             holders: Vec::new(),
             has_left: false,
             tenant: None,
+            has_paused_member: false,
         }
     }
 
@@ -120,4 +125,6 @@ pub enum Notice {
     Proof(Vec<u8>),
     /// This replica differs from another, and nothing proves which is wrong.
     Divergence,
+    /// This replica cannot restore the times before `before_ms`, although they may be within the window.
+    HistoryLost { before_ms: u64, reason: String },
 }

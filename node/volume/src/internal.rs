@@ -8,6 +8,21 @@ pub fn set_tenant(guard: &mut Guard, tenant: [u8; 32]) {
     guard.tenant = Some(tenant);
 }
 
+/// While a member has paused, the log may use all of the group's room, so that the member needs no new copy.
+pub fn set_paused_member(guard: &mut Guard, has_paused_member: bool) {
+    guard.has_paused_member = has_paused_member;
+}
+
+/// Whether a new replica has yet to get the history from before it joined.
+pub async fn is_fetching_history(client: &Client, group: GroupId) -> Result<bool> {
+    client.call(Call::IsFetchingHistory(group)).await
+}
+
+/// What each group has appended to its log since the service started.
+pub async fn written_bytes(client: &Client) -> Result<Vec<(GroupId, u64)>> {
+    client.call(Call::WrittenBytes).await
+}
+
 /// The service has no network, so it learns from its daemon whether the machine's clock is right.
 pub async fn confirm_time(client: &Client, Reading { time_ms, is_majority }: Reading) -> Result<()> {
     client.call(Call::PeersTime { time_ms, is_majority }).await

@@ -53,6 +53,9 @@ pub(crate) enum Purpose {
     Snapshot(#[n(0)] GroupId, #[n(1)] Content),
     #[n(3)]
     Seed(#[n(0)] GroupId, #[n(1)] seeding::Request),
+    /// The history from before a time, in milliseconds since the Unix epoch.
+    #[n(4)]
+    History(#[n(0)] GroupId, #[n(1)] u64),
 }
 
 #[derive(Encode, Decode)]

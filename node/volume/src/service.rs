@@ -14,7 +14,7 @@ use std::{
 
 use bocage_task::{internal::agreed, lock, try_blocking};
 use futures::future::join_all;
-use tokio::{net::UnixListener, runtime::Handle, time::sleep};
+use tokio::{net::UnixListener, runtime::Handle, sync::Semaphore, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
     condition::Fault,
     fair::Turns,
     fuse::mount,
-    group::{Configured, Group, home::Home, seeding},
+    group::{Configured, Group, home::Home, inherit::HISTORY_COPIES_MAX, seeding},
     host::{free_bytes, sync_directory},
     links::Links,
     notices::Notices,
@@ -53,7 +53,8 @@ pub(crate) struct Shared {
     pub space: Arc<Space>,
     pub turns: Arc<Turns>,
     pub copies: Arc<seeding::Queue>,
-    pub notices: Notices,
+    pub history_copies: Arc<Semaphore>,
+    pub notices: Arc<Notices>,
     pub stop: CancellationToken,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
     /// The groups that could not be created or loaded.
@@ -84,7 +85,8 @@ impl Service {
             links: Arc::new(Links::new(runtime.handle().clone())),
             stop: stop.clone(),
             copies: Arc::default(),
-            notices: Notices::default(),
+            history_copies: Arc::new(Semaphore::new(HISTORY_COPIES_MAX)),
+            notices: Arc::default(),
             groups: Mutex::default(),
             unopened: Mutex::default(),
             changing: ().into(),
@@ -213,6 +215,10 @@ impl Shared {
     pub(crate) fn condition(&self, id: GroupId) -> Result<Condition> {
         let unopened = lock(&self.unopened).get(&id).cloned();
         unopened.map_or_else(|| self.group(id)?.condition(), Ok)
+    }
+
+    pub(crate) fn written_bytes(&self) -> Vec<(GroupId, u64)> {
+        lock(&self.groups).iter().map(|(id, group)| (*id, group.written_bytes())).collect()
     }
 
     pub(crate) async fn list(&self) -> Vec<Status> {

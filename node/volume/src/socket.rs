@@ -1,6 +1,6 @@
 //! The protocol on the service's socket: one JSON call per connection, then its answer or its stream.
 use std::{
-    io::{self, Cursor, Read},
+    io::{self, Cursor, Read, Write},
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
     time::Duration,
@@ -57,6 +57,8 @@ pub(crate) enum Call {
     PurgeVolume(GroupId, String),
     /// Answered like `Export`.
     ExportDeleted(GroupId, String),
+    IsFetchingHistory(GroupId),
+    WrittenBytes,
     /// What the clocks of the node's peers show.
     PeersTime {
         time_ms: u64,
@@ -112,5 +114,22 @@ impl Read for Inflow {
             (self.ended, self.current) = (chunk.is_empty(), Cursor::new(chunk));
         }
         Read::read(&mut self.current, buffer)
+    }
+}
+
+/// Passes bytes from a blocking thread to a connection.
+pub(crate) struct Outflow(pub mpsc::Sender<Vec<u8>>);
+
+impl Write for Outflow {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
+        if !chunk.is_empty() {
+            self.0.blocking_send(chunk.to_vec()).or(Err(io::ErrorKind::BrokenPipe))?;
+        }
+        Ok(chunk.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

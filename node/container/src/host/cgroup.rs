@@ -102,6 +102,11 @@ impl Cgroups {
         Usage { memory_bytes: memory.saturating_sub(value("memory.stat", "inactive_file ")), cpu_micros }
     }
 
+    pub(crate) fn written_bytes(&self, name: &str) -> u64 {
+        let file = if self.is_v1() { "blkio.throttle.io_service_bytes" } else { "io.stat" };
+        self.parents.iter().map(|parent| most_written(&read(parent.join(name).join(file)))).max().unwrap_or(0)
+    }
+
     pub(crate) fn oom_kills(&self, name: &str) -> u64 {
         self.value(name, if self.is_v1() { "memory.oom_control" } else { "memory.events" }, "oom_kill ")
     }
@@ -127,6 +132,15 @@ impl Cgroups {
             }
         }
     }
+}
+
+/// The largest figure of any device, because a write counts both on a loop device and on the disk below it.
+fn most_written(statistics: &str) -> u64 {
+    let of_device = |line: &str| {
+        let (_, rest) = line.split_once(" wbytes=").or_else(|| line.split_once(" Write "))?;
+        rest.split(' ').next()?.parse().ok()
+    };
+    statistics.lines().filter_map(of_device).max().unwrap_or(0)
 }
 
 fn is_unified() -> bool {

@@ -158,11 +158,14 @@ impl Pod {
         let services = self.state.borrow().services.clone();
         let out_of_memory = services.iter().filter_map(|it| Some((it.name.clone(), it.out_of_memory?))).collect();
         let unhealthy = services.iter().filter_map(|it| Some((it.name.clone(), it.unhealthy.clone()?))).collect();
+        let written = |index| Some(sandbox.as_ref()?.plan.cgroups.written_bytes(&sandbox.as_ref()?.plan.cgroup(index)));
+        let written_bytes = (0..services.len()).filter_map(written).sum();
         let services = services.into_iter().enumerate().map(service).collect();
         PodReport {
             status: PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services },
             out_of_memory,
             unhealthy,
+            written_bytes,
             is_stopping: self.stop.is_cancelled(),
             may_recover: self.may_recover(),
         }

@@ -253,6 +253,7 @@ impl Driver {
         let Some(standing) = replica.confirm(image, root) else { return Ok(false) };
         let is_superseded = replica.is_sidelined() && replica.control().applied > 0;
         Wal::create(built, image.applied, image.term, &state)?;
+        self.group.want_history()?;
         // The fetch stays, to report the result.
         self.due = Duration::ZERO;
         let current_ms = self.home.current_at().unwrap_or(0).saturating_mul(1000);

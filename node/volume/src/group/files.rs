@@ -1,5 +1,16 @@
 //! A replica's real disk: the log and the store, and the upkeep that bounds both.
-use std::{collections::BTreeMap, io, ops::RangeInclusive, path::Path, sync::Arc, thread::JoinHandle, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::RangeInclusive,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread::JoinHandle,
+    time::Duration,
+};
 
 use raft::eraftpb::{Entry, HardState};
 
@@ -25,6 +36,7 @@ const SCRUB_SOON: Duration = Duration::from_hours(1);
 pub(super) struct Files {
     group: GroupId,
     pub share: Share,
+    written_bytes: Arc<AtomicU64>,
     /// Two views of each new cut: one for its root, and one for its image.
     pub frozen: Vec<[View; 2]>,
     pub store: Arc<Store>,
@@ -52,6 +64,7 @@ impl Files {
         let files = Self {
             group: group.id,
             share: group.share(),
+            written_bytes: group.written_bytes.clone(),
             frozen: Vec::new(),
             store,
             wal: Wal::open(directory)?,
@@ -165,7 +178,9 @@ impl Disk for Files {
     }
 
     fn append(&mut self, entries: &[Entry], state: &HardState) -> io::Result<()> {
-        let _turn = self.share.turn(entries.iter().map(|entry| entry.data.len()).sum());
+        let bytes = entries.iter().map(|entry| entry.data.len()).sum();
+        let _turn = self.share.turn(bytes);
+        self.written_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         self.wal.append(entries, state)
     }
 }

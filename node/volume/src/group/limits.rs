@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Group, Volumes, running::Running};
 use crate::{
     Error, Result,
-    host::{boot_time, free_bytes},
+    host::{boot_time, free_bytes, unix_ms},
     replica::command::{Plan, Reason},
     space::{self, Claim},
 };
@@ -61,6 +61,8 @@ impl Running {
             0
         } else if self.group.space.room(self.group.id)?.urgent == 0 {
             LOG_BYTES_MIN
+        } else if self.replica.has_paused_member() {
+            u64::MAX
         } else if self.replica.is_any_copying() {
             self.quota().saturating_add(COPYING_SLACK_BYTES)
         } else if wal.entries() > LOG_ENTRIES_MAX {
@@ -84,6 +86,10 @@ impl Running {
             (Some(_), None) => files.history.clear(),
             // A recovery or the daemon is about to supply the bounds.
             _ => {}
+        }
+        let has_history = self.replica.disk().history.earliest_ms(u64::MAX).is_some();
+        if std::mem::replace(&mut self.had_history, has_history) && !has_history && window_ms > Some(0) {
+            self.group.report_lost_history(unix_ms(), "its disk was full, or has failed");
         }
         Ok(())
     }

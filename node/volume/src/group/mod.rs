@@ -16,6 +16,7 @@ mod replace;
 mod load;
 mod past;
 mod earlier;
+pub(crate) mod inherit;
 mod trash;
 mod ageing;
 mod limits;
@@ -26,7 +27,11 @@ use std::{
     collections::BTreeMap,
     io,
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, mpsc},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicU64, Ordering},
+        mpsc,
+    },
     time::Duration,
 };
 
@@ -45,6 +50,7 @@ use crate::{
     fair::{Party, Share, Turns},
     host::{Scratch, boot_time, random_id, remove_directory},
     links::{Budget, Links, Packet},
+    notices::Notices,
     overlay::Overlay,
     replica::{
         command::{Action, Plan},
@@ -91,8 +97,13 @@ pub(crate) struct Group {
     /// It outlasts the replica's generations.
     vault: Mutex<Vault>,
     seeds: seeding::Seeds,
+    /// An image has been installed, and the history from before it is to be fetched.
+    history_wanted: Notify,
+    history_copies: Arc<Semaphore>,
+    notices: Arc<Notices>,
     space: Arc<Space>,
     turns: Arc<Turns>,
+    written_bytes: Arc<AtomicU64>,
     /// Its tenant, once the daemon has named that.
     party: Mutex<Party>,
     stop: CancellationToken,
@@ -151,8 +162,12 @@ impl Group {
             queued_cuts: Arc::new(Semaphore::new(cuts::QUEUED_MAX)),
             vault: Mutex::new(record::load(&home.directory, retained::VAULT).unwrap_or_default()),
             seeds: seeding::Seeds::default(),
+            history_wanted: Notify::new(),
+            history_copies: service.history_copies.clone(),
+            notices: service.notices.clone(),
             space: service.space.clone(),
             turns: service.turns.clone(),
+            written_bytes: Arc::default(),
             party: Mutex::new(party_of(id, home.me.guard.as_ref())),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),
@@ -208,6 +223,10 @@ impl Group {
             status.problem = health.condition(boot_time()).problem.or(status.problem);
         }
         Ok(status)
+    }
+
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
     }
 
     pub(crate) fn condition(&self) -> Result<Condition> {

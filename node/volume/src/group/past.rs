@@ -18,7 +18,7 @@ impl Running {
     }
 
     /// The end of the history. From version 4 on, marks that were set back do not shorten it.
-    fn known_until_ms(&self) -> u64 {
+    pub(super) fn known_until_ms(&self) -> u64 {
         let latest = self.replica.disk().history.latest_ms().filter(|_| self.replica.control().is_guarded());
         self.span().until_ms.max(latest.unwrap_or(0).min(unix_ms()))
     }

@@ -44,6 +44,8 @@ pub(super) struct Running {
     pub is_vault_unsaved: bool,
     /// When a past state was last being read.
     pub history_read: Option<Duration>,
+    /// At the last tick, its own history could restore some time.
+    pub had_history: bool,
     /// The ballast has been given up.
     pub is_full: bool,
     /// What limits the local streams.
@@ -84,6 +86,7 @@ impl Running {
             frozen: BTreeMap::new(),
             is_vault_unsaved: false,
             history_read: None,
+            had_history: false,
             is_full: false,
             shortage: None,
             writer: None,

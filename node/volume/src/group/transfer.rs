@@ -131,7 +131,7 @@ impl Group {
         Ok(bocage_blob::serve(&self.blobs()?, Hash(content.root), stream, |_| ()).await?)
     }
 
-    async fn authorise(&self, node: Node) -> Result<()> {
+    pub(super) async fn authorise(&self, node: Node) -> Result<()> {
         let is_member = self.with(move |running| running.replica.trusts(node) && !running.replica.is_dormant()).await?;
         is_member.then_some(()).ok_or_else(|| Error::Invalid(format!("node {node:?} is not a member of the group")))
     }

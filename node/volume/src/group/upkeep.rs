@@ -32,6 +32,7 @@ impl Group {
     pub(super) async fn run_upkeep(self: Arc<Self>) {
         tokio::join!(
             self.follow_snapshots(),
+            self.follow_history(),
             self.collect_garbage(),
             self.take_dailies(),
             self.verify_snapshots(),

@@ -6,6 +6,7 @@ mod segment;
 mod journal;
 mod origin;
 mod reading;
+mod transfer;
 #[cfg(test)]
 mod tests;
 
@@ -15,11 +16,14 @@ use std::{
     sync::Arc,
 };
 
-pub(crate) use self::reading::{Changes, Past};
 use self::{
     journal::{Journal, mark},
     origin::Origin,
     segment::Layout,
+};
+pub(crate) use self::{
+    reading::{Changes, Past},
+    transfer::{Excerpt, receive},
 };
 use crate::{
     batch::Batch,
@@ -134,6 +138,13 @@ impl Recorder {
             self.heed(result);
         }
         self.origin.as_ref().is_some_and(|origin| origin.segment.start.applied > bounds.saved)
+    }
+
+    /// Shortens a history that has ended.
+    pub(crate) fn age(&mut self, uptime_ms: u64, window_ms: u64) {
+        self.uptime_ms = uptime_ms;
+        let result = self.shorten(Bounds { window_ms, bytes: u64::MAX, saved: u64::MAX });
+        self.heed(result);
     }
 
     fn extend(&mut self, store: &Arc<Store>, control: &Control, bounds: Bounds) -> io::Result<()> {

@@ -86,7 +86,7 @@ impl Drop for Origin {
 }
 
 /// Records durably that the store is at the start of the segment, and deletes the trees that are not in use there.
-fn save(store: &Arc<Store>, segment: &Segment) -> io::Result<()> {
+pub(super) fn save(store: &Arc<Store>, segment: &Segment) -> io::Result<()> {
     segment.sync()?;
     let (mut control, trees) = (Control::default(), segment.start.layout.trees.iter().map(|tree| (*tree, 0)).collect());
     // This store applies whole segments, not log entries.

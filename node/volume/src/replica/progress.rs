@@ -143,6 +143,10 @@ impl<D: Disk> Replica<D> {
         self.report.as_ref().map_or(0, |(report, _)| report.floor)
     }
 
+    pub(crate) fn has_paused_member(&self) -> bool {
+        self.me.guard.as_ref().is_some_and(|guard| guard.has_paused_member)
+    }
+
     pub(crate) fn is_any_copying(&self) -> bool {
         self.report.as_ref().is_some_and(|(report, _)| report.copying == Some(true))
     }

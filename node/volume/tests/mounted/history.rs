@@ -6,7 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use bocage_volume::{Error, History, Source};
+use bocage_volume::{Error, History, ReplicaState, Source, internal::is_fetching_history};
 
 use crate::cluster::{Cluster, GROUP, MIB, listing, nodes, noise, shell, until, write_synced};
 
@@ -156,4 +156,30 @@ fn an_older_log_has_bases_and_gains_history_when_it_is_raised() {
     cluster.start(2);
     until(|| cluster.history(0).from_ms.is_some());
     assert_eq!(cluster.listing_at(0, moment()), expected);
+}
+
+#[test]
+fn the_history_follows_a_replica_through_two_moves_and_a_restart() {
+    let mut cluster = Cluster::new(1, 16 * MIB);
+    let mut model = Vec::new();
+    for index in 0..2 {
+        let (writer, data) = cluster.attach(index, u64::from(index) + 1);
+        cluster.keep_history(HOUR);
+        model.extend((0..3).map(|number| step(&data, u64::from(index) * 3 + number)));
+        drop(writer);
+        let next = index + 1;
+        cluster.start(next);
+        cluster.change(|desired| desired.learners = nodes([next]));
+        cluster.await_state(next, ReplicaState::Current);
+        cluster.keep_history(HOUR);
+        until(|| !cluster.run(is_fetching_history(&cluster.client(next), GROUP)).unwrap());
+        cluster.change(|desired| (desired.voters, desired.learners) = (nodes([next]), Vec::new()));
+        until(|| cluster.status(next).replicas.len() == 1);
+        cluster.kill(index);
+    }
+    cluster.kill(2);
+    cluster.start(2);
+    for (time, expected) in &model {
+        assert_eq!(&cluster.listing_at(2, *time), expected);
+    }
 }

@@ -61,6 +61,7 @@ impl Fetch {
             };
             let mut place = Some(queue.wait(need).await);
             let nodes = named.borrow().clone();
+            tracing::info!(group = ?group.id, "copying the whole volumes from another replica");
             for from in nodes {
                 let request = Request { copy: random_id(), recovery, member, received: 0 };
                 let download =
