@@ -23,7 +23,7 @@ use bocage_protocol::{
 };
 use bocage_task::internal::{Tasks, agreed};
 use prometheus_client::registry::Registry;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, mpsc, watch};
 
 use self::{
     listeners::{Dns, Tcp, Unix},
@@ -72,6 +72,8 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 const LINGER: Duration = Duration::from_secs(1);
 /// Requests that were begun end within this when the node stops, or are broken off.
 const FINISH_MAX: Duration = Duration::from_secs(10);
+/// Notices that wait for their names. Further ones are logged at once, with ids.
+const UNLOGGED_NOTICES_MAX: usize = 4_096;
 
 /// Why a node does not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
@@ -243,7 +245,9 @@ impl Daemon {
         let apps = Apps::new(me, node.clone(), folder.node_key.keys.clone());
         let tasks = apps.tasks.clone();
         registry.register_collector(Box::new(TaskFailures(tasks.clone())));
-        let host = Arc::new(Host::open(path, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
+        let operator = folder.identity.certificate().operator_id();
+        let host =
+            Arc::new(Host::open(path, operator, apps, mesh.clone(), logs.clone()).map_err(io("the blob store"))?);
         host.set_bandwidth(hosting.bandwidth);
         let (leave, leaving) = leaving::begin();
         let origins = Origins {
@@ -303,7 +307,12 @@ impl Daemon {
         // Before the driver, which dials: nothing may fail once it runs, for an exit would come upon its dials.
         let socket = Unix::listen(&control::socket_of(path)).map_err(io("the control socket"))?;
         let open = move |boot, now| Node::open(machine, seed, boot, now);
-        let driver = Driver::start(Parts { store, open, effects, inbox, handles, clock }).map_err(io("a thread"))?;
+        let (log, notices) = mpsc::channel(UNLOGGED_NOTICES_MAX);
+        let parts = Parts { store, open, effects, inbox, handles, clock };
+        let driver = Driver::start_with_log(parts, Some(log)).map_err(io("a thread"))?;
+        tasks.spawn("log", (host.clone(), Arc::new(Mutex::new(notices))), |(host, notices)| async move {
+            host.log_notices(&mut *notices.lock().await).await;
+        });
         driver.register_metrics(&mut registry);
 
         let entry = edge::Entry::new(me, node.clone(), mesh.clone(), workloads.instances.clone())
@@ -331,7 +340,7 @@ impl Daemon {
             mesh: mesh.clone(),
             content: contents.clone(),
             logs,
-            door: Door::new(folder.identity.certificate().operator_id()),
+            door: Door::new(operator),
             bodies: control::Bodies::default(),
             metrics: Arc::new(registry),
             carried: metrics,
@@ -354,6 +363,7 @@ impl Daemon {
         tasks.spawn("TCP ports", services, |services| services.public.serve_tcp(services.workloads));
         tasks.spawn("certificates", public, Public::run);
         tasks.spawn("S3 certificate", s3_endpoint, crate::public::s3::Endpoint::run);
+        tasks.spawn("pause", hoster.clone(), Hoster::follow_pauses);
         tasks.spawn("hoster", hoster, Hoster::run);
         tasks.spawn("billing", billing, Billing::run);
         tasks.spawn("contracts", contracts, crate::contracts::Contracts::run);

@@ -11,6 +11,7 @@
 //!
 //! Each turn asks the *clock* before anything else, so that a busy channel cannot starve deadlines, then takes one input:
 //! the disk's reports first, then by urgency; every eighth turn another lane goes first, so that none starves.
+pub(crate) mod log;
 mod metrics;
 pub(crate) mod scrub;
 
@@ -25,6 +26,7 @@ use bocage_protocol::{
     store::{self, Boot, DiskFault},
     time::Now,
 };
+use tokio::sync::mpsc::Sender;
 use tokio_util::sync::CancellationToken;
 
 use self::metrics::Metrics;
@@ -98,6 +100,16 @@ impl Driver {
         N: Machine<Input = Input, Output = Output>,
         O: FnOnce(Boot, Now) -> N + Send + 'static,
     {
+        Self::start_with_log(parts, None)
+    }
+
+    /// `log` receives the notices, and writes them to the log with names in place of ids.
+    pub(crate) fn start_with_log<S, N, O>(parts: Parts<S, O>, log: Option<Sender<Notice>>) -> std::io::Result<Self>
+    where
+        S: Machine<Input = store::Input, Output = store::Output> + Send + 'static,
+        N: Machine<Input = Input, Output = Output>,
+        O: FnOnce(Boot, Now) -> N + Send + 'static,
+    {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let metrics = Metrics::new();
@@ -108,7 +120,7 @@ impl Driver {
             let is_planted = cfg!(debug_assertions)
                 && std::env::var_os("BOCAGE_PLANTED").is_some_and(|bug| bug == "missing-reserve");
             let _planted = PlantedDataBug::new(is_planted.then_some(DataBug::MissingReserve));
-            runtime.block_on(stopped.run_until_cancelled(drive(parts, counted))).unwrap_or(Ok(()))
+            runtime.block_on(stopped.run_until_cancelled(drive(parts, counted, log))).unwrap_or(Ok(()))
         })?;
         Ok(Self { thread, stop, metrics })
     }
@@ -131,7 +143,7 @@ impl Driver {
     }
 }
 
-async fn drive<S, N, O>(parts: Parts<S, O>, metrics: Metrics) -> Result<(), DriverError>
+async fn drive<S, N, O>(parts: Parts<S, O>, metrics: Metrics, log: Option<Sender<Notice>>) -> Result<(), DriverError>
 where
     S: Machine<Input = store::Input, Output = store::Output>,
     N: Machine<Input = Input, Output = Output>,
@@ -139,7 +151,7 @@ where
 {
     let Parts { store, open, effects, inbox, handles, clock } = parts;
     let mut disk = Disk { store, follows: VecDeque::new(), failed: None };
-    let mut world = World { effects, inbox, handles, clock, metrics };
+    let mut world = World { log, effects, inbox, handles, clock, metrics };
     let boot = disk.boot(&mut world).await?;
     let now = clock.now();
     if let Some(tape) = &mut world.effects.tape {
@@ -151,6 +163,7 @@ where
 
 /// Everything around the machines.
 struct World {
+    log: Option<Sender<Notice>>,
     effects: Effects,
     inbox: Inbox,
     handles: DriverEnd,
@@ -373,7 +386,7 @@ where
             Output::Recertify { expires } => self.world.handles.recertify(expires),
             Output::Reply { request, result } => self.world.handles.reply(request, result),
             Output::Notice(notice) => {
-                log(&notice);
+                log::pass_on(&notice, self.world.log.as_ref());
                 self.world.metrics.notice(&notice);
                 self.world.handles.notice(notice);
             }
@@ -458,33 +471,6 @@ async fn sleep_until(clock: Clock, deadline: Option<Deadline>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(clock.when(deadline.at)).await,
         None => std::future::pending().await,
-    }
-}
-
-/// A notice in the log, as loud as who should care.
-fn log(notice: &Notice) {
-    match notice {
-        Notice::Applied { .. } => tracing::trace!(?notice),
-        Notice::PeerUp(_) | Notice::PeerDown(_) | Notice::PeerMoved { .. } => tracing::info!(?notice),
-        Notice::Verdict { .. } | Notice::RelayLost { .. } => tracing::info!(?notice),
-        Notice::Succeeded { .. } | Notice::Ruled { .. } => tracing::info!(?notice),
-        Notice::CellOpened { .. } | Notice::Leader { .. } | Notice::Instance { .. } => tracing::info!(?notice),
-        Notice::Operator { .. } | Notice::Charter { .. } => tracing::info!(?notice),
-        Notice::PeerRefused { .. } | Notice::RecordRefused { .. } | Notice::Contradiction { .. } => {
-            tracing::warn!(?notice);
-        }
-        Notice::ClockOff { .. } | Notice::Contradicted { .. } => tracing::warn!(?notice),
-        Notice::Recovered { .. } | Notice::RecoveryRefused { .. } | Notice::Fenced { .. } => tracing::warn!(?notice),
-        Notice::PeerDoubled(peer) => {
-            tracing::warn!(?peer, "two processes run with this peer's key: its operator must stop one of them");
-        }
-        Notice::Doubled { addresses } => {
-            tracing::error!(
-                ?addresses,
-                "another process runs with this node's key: stop one of them and recreate it with bocage node init"
-            );
-        }
-        Notice::CellQuarantined { .. } | Notice::DiskFailed(_) => tracing::error!(?notice),
     }
 }
 

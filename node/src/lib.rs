@@ -59,8 +59,12 @@ pub mod internal {
     pub use crate::{
         apps::booking::Booking,
         backups::settings::{SETTINGS, Settings},
-        control::operations::{OperationState, OperationStatus, copy_path},
+        control::{
+            hoster::NewPause,
+            operations::{OperationState, OperationStatus, copy_path},
+        },
         history::health::room::{Failover, INSTANCE_WAITS},
+        hoster::pause::{Pause, Remark},
         keyfile::kit::{BackupUrl, Kit, KitError},
         sealing::reseal,
     };

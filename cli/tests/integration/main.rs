@@ -19,6 +19,8 @@ mod internet;
 mod join;
 mod live;
 mod nat;
+mod node_backups;
+mod pauses;
 mod recover;
 mod reference;
 mod released;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use bocage_protocol::{
     cell::Description,
     id::NodeId,
-    internal::{Ledger, Obstacle, Successor, Waits, Wanted},
+    internal::{Ledger, Obstacle, Successor, Waits, Wanted, pause::Pauses},
     resources::Resources,
 };
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,9 @@ impl Booking {
     pub(crate) fn of(me: NodeId, apps: &[Arc<Description>]) -> Self {
         let ledger = Ledger::of(me, apps);
         let reserve = ledger.reserve().total();
-        let unreserved = apps.iter().filter(|app| Successor::is_needed_by(app) && Successor::of(app).is_none());
+        let unreserved = apps.iter().filter(|app| {
+            Successor::is_needed_by(app) && Successor::of(app).is_none() && Pauses::of(app).under_way().is_none()
+        });
         let (here, elsewhere): (Vec<_>, Vec<_>) =
             unreserved.partition(|app| app.leases.iter().any(|lease| lease.node == me));
         let lacking = |app: &Arc<Description>| match Waits::of(app)

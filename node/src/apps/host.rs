@@ -9,15 +9,17 @@ use std::{
 use bocage_protocol::{
     capacity::{Admission, Capabilities},
     command::{Command, Reply},
+    id::OperatorId,
     resources::Resources,
 };
 use tokio::sync::watch;
 
-use super::{Apps, links::Links, takedowns::Directives, tombstones::Tombstones};
+use super::{Apps, links::Links, names::Peers, takedowns::Directives, tombstones::Tombstones};
 use crate::{runtime::Logs, settings::Bandwidth, traffic::Meters, transport::Mesh, trees::Trees};
 
 pub(crate) struct Host {
     pub(crate) apps: Apps,
+    pub(crate) operator: OperatorId,
     pub(crate) mesh: Mesh,
     pub(crate) folder: PathBuf,
     pub(crate) trees: Arc<Trees>,
@@ -28,11 +30,18 @@ pub(crate) struct Host {
     pub(crate) denylist: watch::Sender<bocage_edge::Denylist>,
     pub(crate) directives: Directives,
     pub(crate) tombstones: Tombstones,
+    pub(crate) peers: Peers,
     pub(super) links: Links,
 }
 
 impl Host {
-    pub(crate) fn open(folder: &Path, apps: Apps, mesh: Mesh, logs: Arc<Logs>) -> io::Result<Self> {
+    pub(crate) fn open(
+        folder: &Path,
+        operator: OperatorId,
+        apps: Apps,
+        mesh: Mesh,
+        logs: Arc<Logs>,
+    ) -> io::Result<Self> {
         let capabilities = Capabilities::default() | Capabilities::BLOBS;
         Ok(Self {
             trees: Arc::new(Trees::open(folder, apps.node.clone())?),
@@ -41,8 +50,10 @@ impl Host {
             tombstones: Tombstones::open(folder.join("deleted")),
             denylist: watch::Sender::default(),
             directives: Directives::open(folder.join("directives")),
+            peers: Peers::default(),
             links: Links::default(),
             meters: Arc::default(),
+            operator,
             apps,
             mesh,
             logs,

@@ -7,6 +7,7 @@ pub(crate) mod cron;
 mod host;
 pub(crate) mod booking;
 mod links;
+mod names;
 pub(crate) mod possession;
 mod takedowns;
 pub(crate) mod testimony;

@@ -13,6 +13,7 @@ use bocage_protocol::{
     codec,
     id::{CellId, NodeId, TenantId},
     identity::Signed,
+    internal::Signer,
 };
 use bocage_task::{blocking, lock};
 
@@ -49,13 +50,21 @@ impl Directives {
         lock(&self.all).get(&hoster)?.get(&tenant).cloned()
     }
 
+    /// From every node that has sent one.
+    pub(crate) fn about(&self, tenant: TenantId) -> Vec<Signed<Directive>> {
+        lock(&self.all).values().filter_map(|by_tenant| by_tenant.get(&tenant)).cloned().collect()
+    }
+
+    /// The newest that binds the app.
     pub(crate) fn of(&self, app: &Description) -> Option<Signed<Directive>> {
-        self.get(app.account()?.hoster.as_ref()?.node, app.tenant)
+        let binding = self.about(app.tenant).into_iter().filter(|signed| Signer::of(signed, app).is_some());
+        binding.max_by_key(|signed| signed.open().map_or(0, |directive| directive.serial))
     }
 
     /// It takes effect even if it cannot be written, so that a full disk does not keep an app online.
     fn store(&self, signed: &Signed<Directive>) -> io::Result<()> {
-        let Directive { tenant, serial, .. } = *signed.verify().map_err(io::Error::other)?;
+        let Directive { tenant, serial, certificate, .. } = signed.verify().map_err(io::Error::other)?.into_inner();
+        certificate.map(|certificate| certificate.verify().map(drop)).transpose().map_err(io::Error::other)?;
         let (hoster, _writing) = (NodeId(signed.key().0), lock(&self.writing));
         if self.get(hoster, tenant).and_then(|it| it.open().ok()).is_some_and(|known| known.serial > serial) {
             return Ok(());

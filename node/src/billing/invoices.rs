@@ -19,6 +19,11 @@ impl Billing {
         .await
     }
 
+    pub(crate) async fn has_invoices(&self) -> bool {
+        let directory = self.directory.join("invoices");
+        blocking(move || fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some())).await
+    }
+
     pub(crate) async fn credit(self: Arc<Self>, number: String, order: CreditOrder) -> Result<Invoice, Refusal> {
         self.with_register(move |this, all| {
             let note = find_invoice(all, &number)?.credit_note(&order, &this.business()?.seller, all, time::now());

@@ -37,6 +37,10 @@ impl Contracts {
                 "you are under a hold ({reason:?}), so you cannot add {app}: contact your billing hoster"
             ));
         }
+        if directive.leaves.is_some() {
+            let advice = "log in with another hoster's invite";
+            return refuse(format!("your billing hoster is leaving the mesh, so you cannot add {app}: {advice}"));
+        }
         let Some(trial) = clauses.trial.filter(|_| !directive.is_trial_over) else { return Ok(()) };
         if self.apps_of(tenant).await?.iter().filter(|it| it.app != app || it.shadowed).count() >= trial.apps as usize {
             let advice = "delete one, or ask your billing hoster to end the trial";
@@ -53,6 +57,19 @@ impl Contracts {
         {
             tracing::warn!(%error, "cannot store a billing hoster's directive");
         }
-        self.host.directives.get(hoster, tenant).and_then(|it| it.open().ok()).unwrap_or_default()
+        let known = self.host.directives.get(hoster, tenant).and_then(|it| it.open().ok());
+        // Another node may have taken over. The app's own cell checks that too, so an unknown operator admits the app.
+        let operator = |directive: &Directive| Some(directive.certificate.as_ref()?.open().ok()?.operator_id());
+        let Some(known) = known else { return Directive::default() };
+        match operator(&known) {
+            Some(operator) => self.newest_of(operator, tenant).await.and_then(|it| it.0.open().ok()).unwrap_or(known),
+            None if self.is_outdated(&known) => Directive::default(),
+            None => known,
+        }
+    }
+
+    fn is_outdated(&self, known: &Directive) -> bool {
+        let stored = self.host.directives.about(known.tenant);
+        stored.iter().filter_map(|it| it.open().ok()).any(|it| it.certificate.is_some() && it.serial > known.serial)
     }
 }

@@ -57,7 +57,7 @@ impl Progress {
             Order::Suspend { .. } | Order::Resume | Order::EndTrial => took_suspension,
             Order::Hold { .. } => (!self.is_partial).then_some(true),
             Order::Release { .. } => took_suspension.filter(|_| !self.is_partial),
-            Order::Terminate => None,
+            Order::Terminate | Order::Leave => None,
         }
     }
 }
@@ -65,6 +65,14 @@ impl Progress {
 impl Contracts {
     pub(super) async fn deliver_orders(&self) {
         let round = || async {
+            let unchecked: Vec<_> =
+                lock(&self.used).keys().filter(|tenant| !lock(&self.caught_up).contains(tenant)).copied().collect();
+            // Until the next round, if no peer answers.
+            for tenant in unchecked {
+                if !matches!(self.catch_up(tenant).await, Ok(true)) {
+                    break;
+                }
+            }
             let all = self.orders().await.map(|all| all.values().cloned().collect::<Vec<_>>());
             let all = all.inspect_err(|error| tracing::warn!(%error, "cannot read the orders for tenants"));
             let deliver = |orders| async move { drop(self.deliver(&orders, None).await) };
@@ -75,7 +83,7 @@ impl Contracts {
 
     /// Returns what has become of `order`, for the apps that it concerns.
     pub(super) async fn deliver(&self, orders: &Orders, order: Option<&Order>) -> Result<Suspended, Refusal> {
-        let (tenant, serial, directive) = (orders.tenant, orders.serial, &orders.directive(&self.host.apps.keys));
+        let (tenant, serial, directive) = (orders.tenant, orders.serial, &self.sign(orders));
         let before = lock(&self.delivered).get(&tenant).filter(|it| it.serial == serial).cloned().unwrap_or_default();
         let to_apps = stream::iter(self.apps_of(tenant).await?).map(|app| {
             let progress = before.apps.get(&app.cell).cloned().unwrap_or_default();

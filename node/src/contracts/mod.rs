@@ -2,12 +2,14 @@
 //!
 //! `invites` and `orders` are the billing hoster's registers. `delivery` carries its orders to a tenant's apps, and
 //! `refusals` carries this node's reasons for not serving one. `peers` is the receiving side, `admission` checks new
-//! apps against a contract, and `whois` finds who answers for a hostname.
+//! apps against a contract, and `whois` finds who answers for a hostname. `handover` lets the operator's other nodes
+//! take over.
 
 mod invites;
 mod sponsors;
 mod orders;
 mod delivery;
+mod handover;
 mod refusals;
 mod peers;
 mod admission;
@@ -15,7 +17,7 @@ mod whois;
 mod shown;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     fs, io,
     os::unix::fs::DirBuilderExt as _,
@@ -28,6 +30,7 @@ use bocage_protocol::{
     cell::Description,
     command::{AppShown, Command, Reply},
     id::{OperatorId, TenantId},
+    identity::{NodeCertificate, Signed},
     refusal::Refusal,
     time::Timestamp,
 };
@@ -44,10 +47,11 @@ use crate::{
     apps::{Executor, Host},
     billing::{Billing, unexpected},
     public::Public,
-    settings::wall,
+    settings::{Folder, wall},
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CERTIFICATE_EVERY: Duration = Duration::from_mins(1);
 /// Tenants or apps that are handled at once.
 const HANDLED_AT_ONCE: usize = 16;
 
@@ -65,6 +69,11 @@ pub(crate) struct Contracts {
     orders: tokio::sync::Mutex<Option<BTreeMap<TenantId, orders::Orders>>>,
     delivered: Mutex<BTreeMap<TenantId, delivery::Delivered>>,
     members: Mutex<Members>,
+    excluded: Mutex<Arc<[OperatorId]>>,
+    /// This node's, which its directives carry.
+    certificate: Mutex<Option<Signed<NodeCertificate>>>,
+    /// The tenants about which a peer has been asked for later orders since the node started.
+    caught_up: Mutex<BTreeSet<TenantId>>,
 }
 
 impl Contracts {
@@ -73,7 +82,19 @@ impl Contracts {
         for directory in [invites::DIRECTORY, sponsors::DIRECTORY, orders::DIRECTORY] {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(host.folder.join(directory))?;
         }
-        Ok(Self { host, public, billing, used, has_read_invites, orders, delivered, members })
+        Ok(Self {
+            certificate: Mutex::new(Folder::certificate(&host.folder).ok()),
+            excluded: Mutex::default(),
+            caught_up: Mutex::default(),
+            host,
+            public,
+            billing,
+            used,
+            has_read_invites,
+            orders,
+            delivered,
+            members,
+        })
     }
 
     /// The background work, which never ends.
@@ -85,14 +106,19 @@ impl Contracts {
             self.deliver_refusals(),
             self.follow_invites(),
             self.follow_members(),
+            Interval::every(CERTIFICATE_EVERY).after(CERTIFICATE_EVERY).run(|| self.read_certificate()),
         );
     }
 
     async fn follow_members(&self) {
         let round = || async {
             if let Ok(members) = self.members().await
-                && std::mem::replace(&mut *lock(&self.members), members.clone()) != members
+                && *lock(&self.members) != members
+                && let Ok(Reply::Roll(roll)) = self.host.apps.ask(Command::Roll).await
             {
+                let excluded = roll.members.iter().filter(|it| it.excluded.is_some_and(|from| from <= wall()));
+                *lock(&self.excluded) = excluded.map(|it| it.operator.operator()).collect();
+                *lock(&self.members) = members;
                 self.host.apps.changed(None);
             }
         };
@@ -118,6 +144,7 @@ impl Executor<Registrar> for Contracts {
     async fn facts(&self, app: &Description) -> Facts {
         let mut facts = Facts::default();
         (facts.directive, facts.members) = (self.host.directives.of(app), lock(&self.members).clone());
+        facts.excluded = lock(&self.excluded).clone();
         facts
     }
 

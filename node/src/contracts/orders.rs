@@ -9,7 +9,7 @@ use bocage_billing::Error;
 use bocage_protocol::{
     cell::contract::{Directive, HOLDS_MAX, TERMINATION_MIN, Takedown},
     id::TenantId,
-    identity::{Keypair, Signed},
+    identity::{Keypair, NodeCertificate, Signed},
     refusal::{Code, Refusal},
     time::Timestamp,
 };
@@ -54,6 +54,8 @@ pub enum Order {
         app: Option<String>,
     },
     EndTrial,
+    /// The hoster leaves the mesh, and the tenant has to find another. `Resume` takes it back.
+    Leave,
 }
 
 /// A contract as its billing hoster has ordered it. An app that was reached late keeps later dates.
@@ -82,11 +84,13 @@ pub(super) struct Orders {
     /// By app: the reason and the time.
     pub(super) holds: BTreeMap<String, (String, u64)>,
     is_trial_over: bool,
+    leaves_ms: Option<u64>,
 }
 
 impl Orders {
-    pub(super) fn directive(&self, keys: &Keypair) -> Signed<Directive> {
+    fn directive(&self, keys: &Keypair, certificate: Option<Signed<NodeCertificate>>) -> Signed<Directive> {
         let mut directive = Directive::default();
+        (directive.certificate, directive.leaves) = (certificate, self.leaves_ms.map(Timestamp));
         (directive.tenant, directive.serial) = (self.tenant, self.serial);
         (directive.terminates, directive.is_trial_over) = (self.terminated_ms.is_some(), self.is_trial_over);
         directive.suspension = self.reason.clone().zip(self.noticed());
@@ -96,6 +100,25 @@ impl Orders {
             directive.holds.push(Signed::seal(keys, &hold));
         }
         Signed::seal(keys, &directive)
+    }
+
+    /// The orders from which a directive was signed. It does not say when a termination was ordered.
+    fn following(&self, directive: &Directive) -> Self {
+        let (reason, noticed) = directive.suspension.clone().unzip();
+        let hold = |signed: &Signed<Takedown>| {
+            let Takedown { app, reason, made, .. } = signed.open().ok()?;
+            Some((app.unwrap_or(ALL.into()), (reason?, made.0)))
+        };
+        Self {
+            serial: directive.serial,
+            reason,
+            noticed_ms: noticed.map(|time| time.0),
+            terminated_ms: directive.terminates.then(|| self.terminated_ms.unwrap_or(directive.serial)),
+            holds: directive.holds.iter().filter_map(hold).collect(),
+            is_trial_over: directive.is_trial_over,
+            leaves_ms: directive.leaves.map(|time| time.0),
+            ..self.clone()
+        }
     }
 
     fn noticed(&self) -> Option<Timestamp> {
@@ -130,7 +153,8 @@ impl Orders {
                 return conflict("all the tenant's apps are held together: release the whole tenant");
             }
             Order::Suspend { reason } => (new.reason, new.noticed_ms) = (Some(reason), new.noticed_ms.or(Some(now.0))),
-            Order::Resume => (new.reason, new.noticed_ms, new.terminated_ms) = (None, None, None),
+            Order::Resume => (new.reason, new.noticed_ms, new.terminated_ms, new.leaves_ms) = (None, None, None, None),
+            Order::Leave => new.leaves_ms = new.leaves_ms.or(Some(now.0)),
             Order::Terminate => new.terminated_ms = new.terminated_ms.or(Some(now.0)),
             Order::Hold { app, reason } => {
                 new.holds.entry(app.unwrap_or(ALL.into())).or_insert((String::new(), now.0)).0 = reason;
@@ -164,7 +188,22 @@ impl Contracts {
         Ok(apps)
     }
 
+    pub(super) fn sign(&self, orders: &Orders) -> Signed<Directive> {
+        orders.directive(&self.host.apps.keys, lock(&self.certificate).clone())
+    }
+
+    /// Takes over a directive of this operator's, unless this node has a later one.
+    pub(super) async fn adopt(&self, directive: &Directive) -> Result<(), Refusal> {
+        if self.orders().await?.get(&directive.tenant).is_some_and(|own| own.serial >= directive.serial) {
+            return Ok(());
+        }
+        let newer =
+            |own: &Orders| Ok(if own.serial < directive.serial { own.following(directive) } else { own.clone() });
+        self.change(directive.tenant, newer).await.map(drop)
+    }
+
     async fn record(&self, tenant: TenantId, order: &Order) -> Result<(Orders, Orders), Refusal> {
+        self.catch_up_or_refuse(tenant).await?;
         if let Order::Hold { app, .. } = order {
             self.check_hold(tenant, app.as_deref()).await?;
         }

@@ -14,6 +14,7 @@ use bocage_protocol::{
     command::{AppShown, Command},
     id::{CellId, NodeId, TenantId},
     identity::Signed,
+    internal::Signer,
     refusal::{Code, Refusal},
     route::AppRoute,
 };
@@ -53,6 +54,12 @@ pub(crate) enum Call {
     /// To the invite's issuer. Answered with whether the invite is that tenant's.
     #[n(5)]
     Sponsors(#[n(0)] Box<Sponsorship>, #[n(1)] TenantId),
+    /// Answered with the newest stored directive for the tenant from any node of the caller's operator.
+    #[n(6)]
+    Newest(#[n(0)] TenantId),
+    /// To a node of the same operator. Answered with whether it has issued any.
+    #[n(7)]
+    HasInvoices,
 }
 
 /// The node has stored the directive in each case.
@@ -90,10 +97,10 @@ impl Contracts {
                 self.host.apps.write(&app, &update.replacing(&app)).await?;
                 codec::encode(&())
             }
-            Call::Direct(..) | Call::Refuse(..) => return Err(denied()),
-            Call::Fetch(tenant) => {
-                codec::encode(&self.orders().await?.get(&tenant).map(|it| it.directive(&self.host.apps.keys)))
-            }
+            Call::HasInvoices if operator == self.billing.operator => codec::encode(&self.billing.has_invoices().await),
+            Call::Direct(..) | Call::Refuse(..) | Call::HasInvoices => return Err(denied()),
+            Call::Newest(tenant) => codec::encode(&self.newest_of(operator, tenant).await),
+            Call::Fetch(tenant) => codec::encode(&self.orders().await?.get(&tenant).map(|it| self.sign(it))),
             Call::Parties(cell) => codec::encode(&self.parties(&*self.hosted(cell).await?)),
             Call::Sponsors(sponsorship, tenant) => codec::encode(&self.sponsors(*sponsorship, tenant).await?),
             Call::Contact => codec::encode(&self.own_contact().await),
@@ -102,8 +109,8 @@ impl Contracts {
     }
 
     async fn receive(&self, directive: Signed<Directive>, cell: Option<CellId>) -> Result<Receipt, Refusal> {
-        let (hoster, serial) = (NodeId(directive.key().0), directive.open().map_or(0, |it| it.serial));
-        let (stored, began) = (self.host.take_directive(directive).await, Instant::now());
+        let serial = directive.open().map_or(0, |it| it.serial);
+        let (stored, began) = (self.host.take_directive(directive.clone()).await, Instant::now());
         cell.inspect(|_| self.host.apps.changed(cell));
         stored
             .map_err(|error| Refusal::indefinite(Code::DiskFailed, format!("cannot store the directive: {error}")))?;
@@ -111,9 +118,7 @@ impl Contracts {
             let app = self.hosted(cell).await?;
             match app.contract() {
                 None => return Ok(Receipt::OldRules),
-                _ if app.account().and_then(|it| Some(it.hoster.as_ref()?.node)) != Some(hoster) => {
-                    return Ok(Receipt::Foreign);
-                }
+                _ if Signer::of(&directive, &app).is_none() => return Ok(Receipt::Foreign),
                 Some(contract) if contract.serial >= serial || app.removed.is_some() => return Ok(Receipt::Applied),
                 Some(_) => sleep(Duration::from_millis(100)).await,
             }

@@ -104,8 +104,8 @@ impl Contracts {
             }
             let why = match self.call_app::<Parties>(&app, &Call::Parties(app.cell)).await {
                 Some(Parties { hoster: None, .. }) => "it has no billing hoster".into(),
-                Some(Parties { hoster: Some((_, (node, name))), .. }) if node != self.host.apps.me => {
-                    format!("only its billing hoster {name:?} can, on the node that issued the invite")
+                Some(Parties { hoster: Some((operator, (_, name))), .. }) if operator != self.billing.operator => {
+                    format!("only its billing hoster {name:?} can")
                 }
                 Some(Parties { may_hold: false, .. }) => "its invite did not allow holds".into(),
                 _ => return Ok(()),

@@ -92,7 +92,7 @@ pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<
         let length = text(http::header::CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
         if path != LOGIN || length.is_none_or(|length| length > LOGIN_BYTES_MAX) {
             let pass = text(PASS).and_then(|pass| from_text("", pass));
-            public.check_pass(pass, tenant).await.map_err(|refusal| No(refusal).into_response())?;
+            public.check_pass(pass, tenant, adds_work(parts)).await.map_err(|refusal| No(refusal).into_response())?;
         }
     }
     if let Some(delegation) = &delegation {
@@ -116,12 +116,16 @@ fn refuse_for_clock(control: &Control, via: Via) -> Response {
 pub(super) fn refuse_blocked(via: Via, caller: Caller, parts: &Parts, body: &[u8]) -> Option<Response> {
     let Caller::Tenant(tenant) = caller else { return None };
     let reason = parts.extensions.get::<Arc<Public>>()?.host.denylist.borrow().tenants.get(&tenant)?.clone();
-    let path = parts.uri.path();
-    let adds = [LOGIN, "/v1/apps", "/v1/plan", "/v1/content/", "/v1/trees"].iter().any(|it| path.starts_with(it))
-        || (path.ends_with("/commands") && is_deploy(body).unwrap_or(false));
+    let adds = adds_work(parts) || (parts.uri.path().ends_with("/commands") && is_deploy(body).unwrap_or(false));
     let status = if via == Via::Endpoint { TRY_ELSEWHERE } else { StatusCode::FORBIDDEN };
     let blocked = no(Code::Unauthorised, format!("this node's hoster has blocked you: {reason}"));
     (adds && !parts.method.is_safe()).then(|| (status, blocked).into_response())
+}
+
+/// As far as the request's head shows.
+fn adds_work(parts: &Parts) -> bool {
+    let prefixes = [LOGIN, "/v1/apps", "/v1/plan", "/v1/content/", "/v1/trees"];
+    !parts.method.is_safe() && prefixes.iter().any(|prefix| parts.uri.path().starts_with(prefix))
 }
 
 fn is_deploy(body: &[u8]) -> Result<bool, No> {

@@ -117,11 +117,20 @@ async fn earnings(books: Books, known: Known, body: Bytes) -> Result<Bytes, No> 
 
 /// Invoice a tenant's or a hoster's open statements. For the operator. The body is the JSON of an `InvoiceRequest`.
 #[utoipa::path(post, path = "/v1/invoices", request_body = Object, responses((status = 200, body = Object)))]
-async fn issue_invoice(books: Books, service: super::customers::Service, known: Known, body: Bytes) -> Said<Invoice> {
+async fn issue_invoice(
+    books: Books,
+    service: super::customers::Service,
+    register: super::contracts::Register,
+    known: Known,
+    body: Bytes,
+) -> Said<Invoice> {
     let books = for_operator(books, known)?;
     let mut request: InvoiceRequest = json(&body)?;
     if let Some(service) = service.filter(|_| request.hoster.is_none()) {
         request.customer = service.customers.buyer(request.order.tenant).await?;
+    }
+    if let Some(contracts) = register.filter(|_| !request.order.draft) {
+        contracts.check_numbering().await?;
     }
     Ok(Json(books.issue(request).await?))
 }

@@ -142,6 +142,8 @@ pub(super) struct Checkup {
     pub(super) tcp: Vec<(String, &'static str)>,
     /// The same for the room to fail over.
     pub(super) reserves: Vec<(String, &'static str)>,
+    /// About its apps, its offer and the runner's disk.
+    pub(super) hosting: Vec<crate::hoster::findings::Finding>,
     /// Of the daemon's background tasks, by name.
     pub(super) task_failures: BTreeMap<&'static str, Failures>,
 }
@@ -185,6 +187,9 @@ impl Checkup {
         }
         for problem in &self.volume_problems {
             find(true, format!("a volume replica is out of service: {problem}"), "check the runner's disk and log");
+        }
+        for (is_problem, what, advice) in &self.hosting {
+            find(*is_problem, what.clone(), advice);
         }
         for (task, Failures { count, last }) in &self.task_failures {
             let Some(ago) = last.map(|last| last.elapsed()) else { continue };

@@ -1,6 +1,6 @@
 //! The operator's routes for hosted apps and conditions, and the node's readiness.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Extension, Json, Router,
@@ -13,7 +13,8 @@ use bocage_protocol::{
     command::{Command, Reply},
     refusal::Code,
 };
-use utoipa::OpenApi;
+use serde::{Deserialize, Serialize};
+use utoipa::{OpenApi, ToSchema};
 
 use super::{
     doctor::Checkup,
@@ -21,13 +22,29 @@ use super::{
 };
 use crate::apps::booking::Booking;
 use crate::history::evidence::fault_clause;
-use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota, Refused};
+use crate::hoster::{Change, Conditions, HostedApp, Hoster, Quota, Refused, pause::Pause};
 
 /// Absent where a program serves the API without a daemon.
 pub(super) type Managed = Extension<Arc<Hoster>>;
 
+/// An order to pause.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NewPause {
+    /// How long the node may be down, up to an hour.
+    pub for_ms: u64,
+}
+
+impl NewPause {
+    #[must_use]
+    pub fn new(absence: Duration) -> Self {
+        Self { for_ms: bocage_protocol::time::millis(absence) }
+    }
+}
+
 #[derive(OpenApi)]
-#[openapi(paths(hosted_apps, kept_apps, conditions, change_conditions, refuse))]
+#[openapi(paths(hosted_apps, kept_apps, conditions, change_conditions, refuse, pause, order_pause))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
@@ -36,6 +53,7 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/node/deleted", get(kept_apps))
         .route("/v1/node/conditions", get(conditions).post(change_conditions))
         .route("/v1/node/refusals", post(refuse))
+        .route("/v1/node/pause", get(pause).put(order_pause))
 }
 
 fn for_operator(hoster: Option<Managed>, known: Known) -> Result<Arc<Hoster>, No> {
@@ -80,6 +98,24 @@ async fn refuse(hoster: Option<Managed>, known: Known, body: Bytes) -> Result<St
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Get whether this node may stop, and the progress of its pause. For its operator.
+#[utoipa::path(get, path = "/v1/node/pause", responses((status = 200, body = Pause)))]
+async fn pause(hoster: Option<Managed>, known: Known) -> Said<Pause> {
+    Ok(Json(for_operator(hoster, known)?.pause().await))
+}
+
+/// Pause this node, or with `null` resume. Repeat the order every few seconds until the node is paused.
+#[utoipa::path(put, path = "/v1/node/pause", request_body = Option<NewPause>, responses((status = 204)))]
+async fn order_pause(hoster: Option<Managed>, known: Known, body: Bytes) -> Result<StatusCode, No> {
+    let (hoster, order) = (for_operator(hoster, known)?, super::billing::json::<Option<NewPause>>(&body)?);
+    let absence = order.map(|order| Duration::from_millis(order.for_ms));
+    if absence > Some(bocage_protocol::internal::pause::PAUSE_MAX) {
+        return Err(no(Code::Invalid, "a pause lasts at most an hour: drain the node for a longer stop"));
+    }
+    hoster.order_pause(absence);
+    Ok(StatusCode::NO_CONTENT)
+}
+
 pub(super) async fn ready(hoster: Option<Managed>, State(control): State<Shared>) -> (StatusCode, String) {
     let obstacles = match hoster {
         Some(hoster) => hoster.obstacles().await,
@@ -94,12 +130,13 @@ pub(super) async fn ready(hoster: Option<Managed>, State(control): State<Shared>
     (StatusCode::SERVICE_UNAVAILABLE, obstacles.join("\n") + "\n")
 }
 
-pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
+pub(super) async fn checkup(hoster: Option<Managed>, known: Known) -> Checkup {
     let Some(hoster) = hoster else { return Checkup::default() };
     let (runner, lacks_service) = tokio::join!(hoster.runner(), hoster.lacks_volume_service());
     let mut faults = Vec::new();
     let apps = hoster.host.apps.all().await;
     for app in &apps {
+        hoster.host.peers.learn_from(app);
         let own = app.integrity().named.into_iter().filter(|it| it.at.node == hoster.host.apps.me);
         faults.extend(
             own.map(|it| format!("the app {} has proof that this node {}", app.app, fault_clause(it.log, it.fault))),
@@ -107,6 +144,7 @@ pub(super) async fn checkup(hoster: Option<Managed>) -> Checkup {
     }
     Checkup {
         faults,
+        hosting: hoster.findings(known.0.is_operator()).await,
         reserves: Booking::of(hoster.host.apps.me, &apps).warnings(),
         task_failures: hoster.host.apps.tasks.failures(),
         is_alone: matches!(hoster.expects_peers().await, Ok(false)),

@@ -24,7 +24,7 @@ mod buckets;
 mod bucket_snapshots;
 mod customers;
 mod forward;
-mod hoster;
+pub(crate) mod hoster;
 mod keys;
 mod logs;
 pub mod plan;

@@ -359,13 +359,13 @@ async fn health(
     State(control): State<Shared>,
 ) -> Said<doctor::FullHealth> {
     let Reply::Status(status) = ask(&control, COMMAND_MAX, Command::Status).await? else { return Err(unexpected()) };
-    let Reply::Reach(reach) = ask(&control, COMMAND_MAX, Command::Reach).await? else { return Err(unexpected()) };
+    let Reply::Reach(mut reach) = ask(&control, COMMAND_MAX, Command::Reach).await? else { return Err(unexpected()) };
     let (public_tcp, tcp) = if let Some(it) = &public { it.tcp_checkup().await } else { (None, Vec::new()) };
     let mismatches = public.map(|it| crate::machine::mismatches(&control.folder, &it.published(), &reach.seen));
     let customers = super::customers::problems(customers, known).await;
     let around = Around {
         mismatches: mismatches.unwrap_or_default(),
-        checkup: doctor::Checkup { customers, tcp, ..hoster::checkup(hoster).await },
+        checkup: doctor::Checkup { customers, tcp, ..hoster::checkup(hoster.clone(), known).await },
         now: wall(),
         certificate_expires: status.keys.certificate_expires,
         disk_free_bytes: doctor::disk_free_bytes(&control.folder),
@@ -374,6 +374,10 @@ async fn health(
             bytes: control.carried.relayed_bytes.get(),
         }),
     };
+    for link in reach.links.iter_mut().filter(|link| link.place.is_none()) {
+        let known = hoster.as_ref().and_then(|hoster| hoster.host.peers.get(link.node));
+        link.place = known.map(|peer| (peer.operator, peer.jurisdiction, peer.site));
+    }
     Ok(Json(doctor::FullHealth { health: Health::of(&status, *reach, around), public_tcp }))
 }
 
@@ -697,7 +701,7 @@ async fn set_offer(
 
 async fn metrics(hoster: Option<Managed>, State(control): State<Shared>) -> Response {
     if let Some(hoster) = hoster {
-        hoster.measure().await;
+        Box::pin(hoster.measure()).await;
     }
     let mut text = String::new();
     if prometheus_client::encoding::text::encode(&mut text, &control.metrics).is_err() {

@@ -8,6 +8,7 @@ use bocage_protocol::{
     codec,
     id::CellId,
     internal::operation::Operation,
+    time::Timestamp,
 };
 use bocage_task::internal::Backoff;
 use bocage_volume::{Client, GroupId, Notice};
@@ -64,6 +65,10 @@ async fn report(host: &Arc<Host>, cell: CellId, notice: Notice) {
     while let Some(app) = host.apps.get(cell).await {
         let proof = match &notice {
             Notice::Proof(proof) if backoff.pause() < PAUSE_MAX && app.rules >= RULES_OF_INTEGRITY => proof.clone(),
+            Notice::HistoryLost { before_ms, reason } => {
+                let lost = Incident::HistoryLost { before: Timestamp(*before_ms), reason: reason.clone() };
+                return record_incident(host, &app, lost).await;
+            }
             _ => return record_incident(host, &app, Incident::VolumesDiverged).await,
         };
         match host

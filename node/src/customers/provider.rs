@@ -32,6 +32,22 @@ pub(super) struct Node {
     pub(super) origin: String,
 }
 
+impl Node {
+    /// An order that every app rejects is taken back, and fails.
+    async fn restrict(&self, tenant: TenantId, order: Order) -> Result<(), Refusal> {
+        let apps = self.contracts.order_for_apps(tenant, order).await?;
+        if apps.foreign.is_empty() || !apps.applied.is_empty() || !apps.unreachable.is_empty() {
+            return Ok(());
+        }
+        let detail = format!(
+            "no app took the order ({}): another hoster bills them, or they have a voter older than 0.4.0 and obey only \
+             the node that issued the invite",
+            apps.foreign.join(", ")
+        );
+        Err(Refusal::definite(Code::Conflict, detail))
+    }
+}
+
 #[async_trait::async_trait]
 impl Provider for Node {
     fn now(&self) -> Timestamp {
@@ -79,7 +95,7 @@ impl Provider for Node {
     }
 
     async fn suspend(&self, tenant: TenantId, reason: String) -> Result<(), Refusal> {
-        self.contracts.order(tenant, Order::Suspend { reason }).await.map(drop)
+        self.restrict(tenant, Order::Suspend { reason }).await
     }
 
     async fn resume(&self, tenant: TenantId) -> Result<(), Refusal> {
@@ -87,7 +103,7 @@ impl Provider for Node {
     }
 
     async fn terminate(&self, tenant: TenantId) -> Result<(), Refusal> {
-        self.contracts.order(tenant, Order::Terminate).await.map(drop)
+        self.restrict(tenant, Order::Terminate).await
     }
 
     async fn usage(&self, tenant: TenantId, month: Month, currency: Option<Currency>) -> Result<Report, Refusal> {

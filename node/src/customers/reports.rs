@@ -9,7 +9,10 @@ use std::{
 use axum::body::{Body, to_bytes};
 use bocage_customers::provider::{AppReport, Positions};
 use bocage_protocol::{
-    cell::{Description, Query, billing::Amount},
+    cell::{
+        Description, Query,
+        billing::{Amount, BillingHoster},
+    },
     command::{AppShown, Command, Reply},
     id::{CellId, NodeId, TenantId},
     metering::Order,
@@ -30,8 +33,16 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// A voter's answer about one tenant.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 /// The only events that the billing hoster gets. It knows of its own suspensions and terminations.
-const MAILED: [&str; 7] =
-    ["fault_proven", "state_set_aside", "held", "hold_lifted", "refused", "refusal_lifted", "operator_announced"];
+const MAILED: [&str; 8] = [
+    "hoster_gone",
+    "fault_proven",
+    "state_set_aside",
+    "held",
+    "hold_lifted",
+    "refused",
+    "refusal_lifted",
+    "operator_announced",
+];
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Question {
@@ -44,9 +55,11 @@ pub(crate) type Reports = BTreeMap<CellId, AppReport>;
 /// Leaves out the apps that `asker` does not bill.
 pub(crate) async fn answer(host: &Host, asker: NodeId, question: Question) -> Reports {
     let (mut reports, mut has_budget) = (Reports::new(), false);
+    let operator = if asker == host.apps.me { Some(host.operator) } else { host.mesh.member_operator(asker) };
+    let is_asker = |hoster: &BillingHoster| hoster.node == asker || Some(hoster.operator_id) == operator;
     for (cell, position) in question.apps {
         if let Some(app) = host.apps.get(cell).await.filter(|app| app.tenant == question.tenant)
-            && let Some(account) = app.account().filter(|it| it.hoster.as_ref().is_some_and(|it| it.node == asker))
+            && let Some(account) = app.account().filter(|it| it.hoster.as_ref().is_some_and(is_asker))
             && app.voters().any(|voter| voter == host.apps.me)
         {
             has_budget |= account.budget.is_some();

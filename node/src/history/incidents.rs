@@ -15,6 +15,10 @@ use bocage_protocol::{
 
 use super::wording::{ERROR, INFO, WARNING, Worded, clause, place, rfc3339};
 
+/// What a tenant does whose billing hoster is gone.
+pub(super) const FIND_A_HOSTER: &str = "Log in with another hoster's invite and run `bocage contract transfer`, or run \
+    `bocage export --all`. Otherwise the app's hosts may give notice.";
+
 /// `None` for a kind from a later version.
 pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
     let undo = |snapshot| format!("Snapshot {snapshot} has the previous contents.");
@@ -60,6 +64,18 @@ pub(super) fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         }
         Incident::OperationFailed { kind, error } => (ERROR, format!("The {kind} is incomplete: {}.", clause(error))),
         Incident::PruneFailed { error } => (ERROR, format!("Expired backups cannot be deleted: {}.", clause(error))),
+        Incident::HosterGone { operator, is_excluded } => {
+            let what = if *is_excluded { "was excluded from" } else { "is leaving" };
+            (ERROR, format!("Billing hoster {operator} {what} the mesh. {FIND_A_HOSTER}"))
+        }
+        Incident::Paused { at, until } => {
+            (INFO, format!("{} is paused for maintenance, until {} at the latest.", place(at), rfc3339(*until)))
+        }
+        Incident::HistoryLost { before, reason } => {
+            let (at, before, reason) = (place(by), rfc3339(*before), clause(reason));
+            let advice = "Other copies and backups may still have them: see `bocage volumes list`";
+            (WARNING, format!("The copy at {at} cannot restore times before {before}: {reason}. {advice}."))
+        }
         Incident::BackupsSet { target: Some(target) } => (INFO, format!("Backups go to {target}.")),
         Incident::BackupsSet { target: None } => (WARNING, "Backups were switched off.".into()),
         Incident::VolumeImported { volume, previous } => {

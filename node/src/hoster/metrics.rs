@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bocage_container::ServiceState;
 use bocage_protocol::{
+    app::internal::Progress,
     command::{Command, NodeStatus, Reply},
     refusal::Refusal,
 };
@@ -15,8 +16,8 @@ use prometheus_client::{
 };
 use tokio::sync::Mutex;
 
-use super::{Hoster, traffic, usage};
-use crate::{history::health::View, shares::gauges::ShareGauges};
+use super::{Hoster, by_app::AppSeries, traffic, usage};
+use crate::shares::gauges::ShareGauges;
 
 /// Scrapes within this time share one measurement, which reads every app's description.
 const FRESH: Duration = Duration::from_secs(2);
@@ -32,6 +33,9 @@ pub(super) struct Gauges {
     under_replicated: Gauge,
     instances: Labelled,
     health: Labelled,
+    down: Gauge,
+    draining: Gauge,
+    paused: Gauge,
     evicting: Gauge,
     cpu: Labelled,
     memory: Labelled,
@@ -40,12 +44,15 @@ pub(super) struct Gauges {
     disk_free: Gauge,
     blobs: Gauge,
     runner_down: Gauge,
+    runner_disk_size: Gauge,
+    runner_disk_free: Gauge,
     container_memory: Gauge,
     restarting: Gauge,
     volume_bytes: Gauge,
     volumes_behind: Gauge,
     shares: ShareGauges,
     traffic: traffic::Counters,
+    by_app: Option<AppSeries>,
 }
 
 impl Gauges {
@@ -59,6 +66,9 @@ impl Gauges {
             under_replicated: add(to, "raft_under_replicated_cells", "Cells led here that lack a working voter"),
             instances: add(to, "instances", "Instances on this node, by state"),
             health: add(to, "apps", "Apps led here, by the health that their tenants see"),
+            down: add(to, "apps_down", "Apps on this node that are down for lack of nodes or room"),
+            draining: add(to, "draining", "1 while the node drains"),
+            paused: add(to, "paused", "1 from the order to pause until the node has resumed"),
             evicting: add(to, "apps_evicting", "Evicted apps that have not moved yet"),
             cpu: add(to, "offer_cpu_millicores", "CPU offered and reserved"),
             memory: add(to, "offer_memory_bytes", "Memory offered and reserved"),
@@ -67,12 +77,15 @@ impl Gauges {
             disk_free: add(to, "disk_free_bytes", "Free space on the data directory's file system"),
             blobs: add(to, "blob_bytes", "Stored images and sites"),
             runner_down: add(to, "runner_down", "1 if a configured runner or its volume service does not answer"),
+            runner_disk_size: add(to, "runner_disk_size_bytes", "Size of the runner's file system"),
+            runner_disk_free: add(to, "runner_disk_free_bytes", "Free space on the runner's file system"),
             container_memory: add(to, "container_memory_bytes", "Memory used by all containers"),
             restarting: add(to, "containers_restarting", "Containers that wait to be restarted"),
             volume_bytes: add(to, "volume_used_bytes", "Data in all volume replicas"),
             volumes_behind: add(to, "volume_replicas_behind", "Volume replicas that are not up to date"),
             shares: ShareGauges::register(to),
             traffic: traffic::Counters::register(to, by_app),
+            by_app: by_app.then(|| AppSeries::register(to)),
         }
     }
 
@@ -117,10 +130,16 @@ impl Hoster {
             let leases = apps.iter().flat_map(|app| self.leases(app)).filter(|lease| usage::state(lease) == state);
             set(&gauges.instances.get_or_create(&[("state", state)]), leases.count());
         }
-        let is_up = |node| node == status.node || self.host.mesh.is_up(node);
-        let states: Vec<_> = with_role("leader").map(|app| View::of_voter(app, is_up).health().state).collect();
+        let states: Vec<_> = with_role("leader").map(|app| self.view(app).health().state).collect();
         for state in ["healthy", "idle", "starting", "degraded", "down", "stopped"] {
             set(&gauges.health.get_or_create(&[("health", state)]), states.iter().filter(|it| *it == state).count());
+        }
+        let views = apps.iter().map(|app| self.view(app));
+        set(&gauges.down, views.filter(|view| view.health().state == "down" && !view.has_failed_by_itself()).count());
+        set(&gauges.draining, status.draining.is_some());
+        set(&gauges.paused, self.pausing.progress() != Progress::Running);
+        if let Some(series) = &gauges.by_app {
+            series.update(self.hosted().await?);
         }
         set(&gauges.evicting, apps.iter().filter_map(|app| self.eviction(app)).count());
         if let Reply::Shares(view) = self.ask(Command::Shares).await? {
@@ -140,10 +159,14 @@ impl Hoster {
     }
 
     async fn measure_runner(&self) {
-        let (gauges, (pods, groups, lacks_service)) =
-            (&self.gauges, tokio::join!(self.pods(), self.volumes(), self.lacks_volume_service()));
+        let gauges = &self.gauges;
+        let (pods, groups, lacks_service, disk) =
+            tokio::join!(self.pods(), self.volumes(), self.lacks_volume_service(), self.runner_disk());
+        let (size_bytes, free_bytes) = disk.unwrap_or_default();
+        set(&gauges.runner_disk_size, size_bytes);
+        set(&gauges.runner_disk_free, free_bytes);
         set(&gauges.runner_down, lacks_service || (pods.is_none() && self.workloads.containers.runner().is_ok()));
-        let services = || pods.iter().flatten().flat_map(|pod| &pod.services);
+        let services = || pods.iter().flatten().flat_map(|pod| &pod.status.services);
         set(&gauges.container_memory, services().map(|it| it.memory_bytes).sum::<u64>());
         set(&gauges.restarting, services().filter(|it| it.state == ServiceState::Restarting).count());
         let groups = groups.unwrap_or_default();

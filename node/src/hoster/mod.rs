@@ -8,6 +8,10 @@ mod readiness;
 mod exposure;
 mod metrics;
 mod traffic;
+mod by_app;
+mod electorate;
+pub(crate) mod findings;
+pub(crate) mod pause;
 
 use std::{
     sync::{Arc, atomic::AtomicBool},
@@ -54,6 +58,7 @@ pub(crate) struct Hoster {
     started: Instant,
     has_warmed_up: AtomicBool,
     gauges: metrics::Gauges,
+    pausing: pause::Pausing,
     state: Mutex<State>,
 }
 
@@ -83,6 +88,7 @@ impl Hoster {
         };
         state.apply(&host);
         Ok(Self {
+            pausing: pause::Pausing::new(host.apps.me),
             host,
             workloads,
             wasm,

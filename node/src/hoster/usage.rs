@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use bocage_container::{Info, PodStatus};
+use bocage_container::{Info, PodReport};
 use bocage_protocol::{
     app::Kind,
     cell::{Description, InstanceState, LeaseInfo, state::RULES_OF_HOSTING},
@@ -15,7 +15,11 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::{ANSWER_MAX, Hoster, unexpected};
-use crate::{traffic::Transfer, workloads::container::pod::Pod};
+use crate::{
+    history::{health::View, shown::AppHealth},
+    traffic::Transfer,
+    workloads::container::pod::Pod,
+};
 
 /// An app with a replica or an instance on this node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -32,6 +36,9 @@ pub struct HostedApp {
     pub replica: Option<String>,
     /// The state of each: `starting`, `running`, `stopping` or `failed`.
     pub instances: Vec<String>,
+    /// As its tenant sees it. Null from an older node, and for a holder of shards.
+    #[serde(default)]
+    pub health: Option<AppHealth>,
     /// What counts against the offer and the tenant's quota.
     pub reserved: Amounts,
     pub used: Measured,
@@ -69,6 +76,24 @@ pub struct Measured {
     /// A bucket's chunks, including garbage.
     #[serde(default)]
     pub object_bytes: u64,
+    /// Written to its volumes since the volume service started, and to scratch space since its containers did.
+    #[serde(default)]
+    pub written_bytes: Option<u64>,
+}
+
+impl Measured {
+    /// Its releases, volumes and objects together.
+    #[must_use]
+    pub fn disk_bytes(&self) -> Option<u64> {
+        self.volume_bytes.map(|volumes| volumes.saturating_add(self.release_bytes).saturating_add(self.object_bytes))
+    }
+}
+
+/// What the runner and its volume service report. Each part is `None` if they did not answer.
+struct Readings {
+    pods: Option<Vec<PodReport>>,
+    groups: Option<Vec<bocage_volume::Status>>,
+    written: Option<Vec<(bocage_volume::GroupId, u64)>>,
 }
 
 impl Hoster {
@@ -86,6 +111,7 @@ impl Hoster {
             kind: Kind::Bucket.name().into(),
             replica: Some("shards".into()),
             instances: Vec::new(),
+            health: None,
             reserved: Amounts { disk_bytes: it.stored_bytes, ..Amounts::default() },
             used: Measured {
                 cpu_micros: Some(0),
@@ -93,6 +119,7 @@ impl Hoster {
                 release_bytes: 0,
                 volume_bytes: Some(0),
                 object_bytes: it.stored_bytes,
+                written_bytes: Some(0),
             },
             traffic: Some(Transfer::default()),
             eviction: conditions.objection(it.tenant, it.cell).map(Into::into),
@@ -113,9 +140,10 @@ impl Hoster {
     async fn list(&self, apps: Vec<Arc<Description>>) -> Result<Vec<HostedApp>, Refusal> {
         let roll = self.roll().await?;
         let aliases: BTreeMap<_, _> = roll.aliases.iter().map(|(name, alias)| (alias.holder, name)).collect();
-        let (pods, volumes) = tokio::join!(self.pods(), self.volumes());
+        let (pods, groups, written) = tokio::join!(self.pods(), self.volumes(), self.written());
+        let readings = Readings { pods, groups, written };
         let describe = |app: &Arc<Description>| {
-            let used = self.used(app, pods.as_deref(), volumes.as_deref());
+            let used = self.used(app, &readings);
             self.describe(app, aliases.get(&app.tenant).copied().cloned(), used)
         };
         let mut hosted: Vec<_> = apps.iter().map(describe).collect();
@@ -135,6 +163,7 @@ impl Hoster {
             kind: Kind::of_app(app).name().into(),
             replica: replica.map(Into::into),
             instances: self.leases(app).map(|lease| state(lease).into()).collect(),
+            health: Some(self.view(app).health()),
             reserved: Amounts { cpu_millis, memory_bytes, disk_bytes },
             used,
             traffic: Some(self.host.meters.total_of(app.cell)),
@@ -144,34 +173,42 @@ impl Hoster {
         }
     }
 
-    fn used(
-        &self,
-        app: &Description,
-        pods: Option<&[PodStatus]>,
-        groups: Option<&[bocage_volume::Status]>,
-    ) -> Measured {
+    fn used(&self, app: &Description, Readings { pods, groups, written }: &Readings) -> Measured {
+        // The CPU time, the memory and the bytes written.
         let of_instance = |lease: &LeaseInfo| {
             let Some(Some(pod)) =
                 futures::FutureExt::now_or_never(self.workloads.instances.find::<Pod>(lease.instance))
             else {
                 let (cpu, memory) = self.wasm.used(lease.instance).unwrap_or_default();
-                return Some((u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX), memory));
+                return Some([u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX), memory, 0]);
             };
-            let services = pods?.iter().filter(|it| it.pod == pod.name).flat_map(|it| &it.services);
-            Some(services.fold((0, 0), |(cpu, memory), it| (cpu + it.cpu_micros, memory + it.memory_bytes)))
+            let Some(report) = pods.as_ref()?.iter().find(|it| it.status.pod == pod.name) else { return Some([0; 3]) };
+            let services = || report.status.services.iter();
+            let cpu_micros = services().map(|service| service.cpu_micros).sum();
+            Some([cpu_micros, services().map(|service| service.memory_bytes).sum(), report.written_bytes])
         };
         let instances: Vec<_> = self.leases(app).map(of_instance).collect();
+        let [cpu_micros, memory_bytes, scratch_written] =
+            [0, 1, 2].map(|part| instances.iter().map(|used| used.map(|used| used[part])).sum::<Option<u64>>());
         let stored: BTreeMap<_, _> = app.releases.iter().filter_map(|release| release.workload.stored()).collect();
-        let volume_bytes = groups.map(|groups| {
+        let without_volumes = (!app.policy.has_volumes()).then_some(0);
+        let volume_bytes = groups.as_ref().map(|groups| {
             groups.iter().filter(|it| it.group.0 == app.cell.0).flat_map(|it| &it.volumes).map(|it| it.used).sum()
         });
+        let volumes_written: Option<u64> =
+            written.as_ref().map(|all| all.iter().filter(|(group, _)| group.0 == app.cell.0).map(|it| it.1).sum());
         Measured {
-            cpu_micros: instances.iter().map(|it| it.map(|(cpu, _)| cpu)).sum(),
-            memory_bytes: instances.iter().map(|it| it.map(|(_, memory)| memory)).sum(),
+            cpu_micros,
+            memory_bytes,
             object_bytes: self.workloads.buckets.health(app.cell).map_or(0, |health| health.stored_bytes),
             release_bytes: stored.into_values().fold(0, u64::saturating_add),
-            volume_bytes: volume_bytes.or((!app.policy.has_volumes()).then_some(0)),
+            volume_bytes: volume_bytes.or(without_volumes),
+            written_bytes: [scratch_written, volumes_written.or(without_volumes)].into_iter().sum(),
         }
+    }
+
+    pub(super) fn view<'a>(&self, app: &'a Description) -> View<'a> {
+        View::of_host(app, self.host.apps.me, |node| self.host.mesh.is_up(node))
     }
 
     pub(super) fn eviction(&self, app: &Description) -> Option<String> {
@@ -215,8 +252,20 @@ impl Hoster {
         !answers && matches!(info, Some(Ok(Info { volumes: true, .. })))
     }
 
-    pub(super) async fn pods(&self) -> Option<Vec<PodStatus>> {
-        timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.pods.list()).await.ok()?.ok()
+    pub(super) async fn pods(&self) -> Option<Vec<PodReport>> {
+        timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.pods.report()).await.ok()?.ok()
+    }
+
+    /// The size of the runner's file system, and its free space.
+    pub(super) async fn runner_disk(&self) -> Option<(u64, u64)> {
+        let features =
+            timeout(ANSWER_MAX, self.workloads.containers.runner().ok()?.pods.features()).await.ok()?.ok()?;
+        features.disk_size_bytes.zip(features.disk_free_bytes)
+    }
+
+    async fn written(&self) -> Option<Vec<(bocage_volume::GroupId, u64)>> {
+        let client = &self.workloads.containers.runner().ok()?.volumes.client;
+        timeout(ANSWER_MAX, bocage_volume::internal::written_bytes(client)).await.ok()?.ok()
     }
 
     pub(crate) async fn volumes(&self) -> Option<Vec<bocage_volume::Status>> {

@@ -59,6 +59,11 @@ pub(crate) trait Driver: Send + Sync {
         None
     }
 
+    /// Whether a new copy has yet to get the app's point-in-time history.
+    async fn is_fetching_history(&self, _app: &Description) -> bool {
+        false
+    }
+
     /// Why this node cannot keep that data.
     fn objection(&self, _app: &Description) -> Option<&'static str> {
         None

@@ -6,7 +6,7 @@ use bocage_blob::{Hash, Quota};
 use bocage_protocol::{
     app::Kind,
     capacity::Capabilities,
-    cell::{Description, Eviction, HostAction, data::DataState, state::RULES_OF_HOSTING},
+    cell::{Description, Eviction, HostAction, Member, data::DataState, state::RULES_OF_HOSTING},
     command::{Command, Reply},
     id::CellId,
 };
@@ -22,6 +22,8 @@ use crate::{apps::Host, settings::wall};
 const AGAIN: Duration = Duration::from_secs(1);
 /// Apps that need a runner move away once it has been down this long.
 const RUNNER_DOWN_MAX: Duration = Duration::from_mins(1);
+/// A move waits this long for the history. After an hour the cell would replace the new copy.
+const HISTORY_WAIT_MAX: Duration = Duration::from_mins(45);
 /// A tree that no release names is kept this long after its last use, so that an upload can resume.
 const UNUSED_MAX: Duration = Duration::from_hours(6);
 /// Blob storage of a node without an offer, which only passes uploads on.
@@ -83,6 +85,7 @@ impl Upkeep<'_> {
         if !member.votes && !is_ready && app.policy.is_home(member.jurisdiction) {
             if self.host.trees.bring(&app, current).await
                 && driver.report(&app).await.is_none_or(|it| it.state == DataState::Current)
+                && !(self.can_wait_for_history(&app, member) && driver.is_fetching_history(&app).await)
             {
                 // For rollbacks. An old release that no node has any more must not block a repair.
                 for release in &app.releases {
@@ -93,6 +96,17 @@ impl Upkeep<'_> {
             return Some(AGAIN);
         }
         driver.stand_by(&app).await
+    }
+
+    /// In a planned move, the old copy stays until the new one has its history. A repair does not wait for that.
+    fn can_wait_for_history(&self, app: &Description, learner: &Member) -> bool {
+        let data = app.data().unwrap_or_default();
+        let is_sound = |voter: &Member| {
+            self.host.mesh.is_up(voter.node) && data.of(voter.replica).is_some_and(|it| it.state == DataState::Current)
+        };
+        let own = data.members.get(&learner.replica).filter(|own| own.report.state == DataState::Current);
+        app.members.iter().filter(|member| member.votes).all(is_sound)
+            && own.is_none_or(|own| wall() < own.changed + HISTORY_WAIT_MAX)
     }
 
     /// The request to be replaced, or its withdrawal, that the cell has yet to hear.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bocage_protocol::{
     cell::billing::{Acceptance, Clauses, Invitation, Sponsorship, Trial},
     codec,
-    command::Command,
-    id::{ContentHash, MeshId, NodeId, TenantId},
+    command::{Command, Reply},
+    id::{ContentHash, MeshId, NodeId, OperatorId, TenantId},
     identity::{Keypair, NodeCertificate, NodeIdentity, Signed, Statement},
     refusal::{Code, Refusal},
     time::{Timestamp, millis},
@@ -137,6 +137,10 @@ fn refuse(why: impl std::fmt::Display) -> Refusal {
     Refusal::definite(Code::Unauthorised, format!("{why}: ask a hoster for an invite, then run bocage login INVITE"))
 }
 
+fn void(why: &dyn std::fmt::Display) -> Refusal {
+    refuse(format!("your invite is not valid here ({why})"))
+}
+
 impl Public {
     /// Also returns its clauses, and its notice period in milliseconds.
     pub(crate) async fn invite(
@@ -177,10 +181,20 @@ impl Public {
         pass.welcome.open().ok()?.invitation
     }
 
-    pub(crate) async fn check_pass(&self, pass: Option<Pass>, tenant: TenantId) -> Result<(), Refusal> {
-        match pass {
-            Some(pass) if self.verify(&pass).await? == Guest::Tenant(tenant) => Ok(()),
-            _ => Err(refuse("this endpoint admits only invited tenants")),
+    /// The pass of an excluded operator's tenant still admits every request that `adds` nothing, such as an export.
+    pub(crate) async fn check_pass(&self, pass: Option<Pass>, tenant: TenantId, adds: bool) -> Result<(), Refusal> {
+        let Some((Guest::Tenant(guest), issuer)) = pass.map(|pass| self.read_pass(&pass)).transpose()? else {
+            return Err(refuse("this endpoint admits only invited tenants"));
+        };
+        if guest != tenant {
+            return Err(refuse("this endpoint admits only invited tenants"));
+        }
+        let Err(refusal) = self.check_issuer(issuer).await else { return Ok(()) };
+        let Reply::Roll(roll) = self.host.apps.ask(Command::Roll).await? else { return Err(refusal) };
+        match roll.members.iter().find(|member| member.operator.operator() == issuer && member.excluded.is_some()) {
+            Some(_) if !adds => Ok(()),
+            Some(member) => Err(refuse(format!("your hoster {:?} was excluded from the mesh", member.operator.name))),
+            None => Err(refusal),
         }
     }
 
@@ -220,8 +234,12 @@ impl Public {
     }
 
     /// A pass outlives its node's certificate, but not a revocation, its operator's key or that one's membership.
-    async fn verify(&self, Pass { certificate, welcome }: &Pass) -> Result<Guest, Refusal> {
-        let void = |why: &dyn std::fmt::Display| refuse(format!("your invite is not valid here ({why})"));
+    async fn verify(&self, pass: &Pass) -> Result<Guest, Refusal> {
+        let (guest, issuer) = self.read_pass(pass)?;
+        self.check_issuer(issuer).await.map(|()| guest)
+    }
+
+    fn read_pass(&self, Pass { certificate, welcome }: &Pass) -> Result<(Guest, OperatorId), Refusal> {
         let Welcome { issued, guest, .. } = welcome.verify().map_err(|error| void(&error))?.into_inner();
         certificate.verify().map_err(|error| void(&error))?;
         let issuer = NodeCertificate::accept(certificate, self.mesh_id, issued).map_err(|error| void(&error))?;
@@ -229,9 +247,13 @@ impl Public {
             return Err(void(&"another node signed it"));
         }
         self.host.apps.node.keyring().counts(&issuer, certificate.key()).map_err(|error| void(&error))?;
-        match self.host.apps.ask(Command::AuthoriseOperator(issuer.operator_id())).await {
+        Ok((guest, issuer.operator_id()))
+    }
+
+    async fn check_issuer(&self, issuer: OperatorId) -> Result<(), Refusal> {
+        match self.host.apps.ask(Command::AuthoriseOperator(issuer)).await {
             Err(refusal) if refusal.code == Code::Unauthorised => Err(void(&refusal.detail)),
-            result => result.map(|_| guest),
+            result => result.map(drop),
         }
     }
 }

@@ -115,7 +115,7 @@ impl Books {
     }
 
     /// Has these apps sign for their use until now.
-    pub(super) async fn sign(&mut self, is_wanted: impl Fn(&Statement) -> bool) -> Result<(), Failure> {
+    pub(crate) async fn sign(&mut self, is_wanted: impl Fn(&Statement) -> bool) -> Result<(), Failure> {
         let open = self.estimates.values().map(|it| &it.statement).filter(|it| is_wanted(it));
         let mut awaited: BTreeMap<StatementId, String> = open.clone().map(|it| (it.id, it.app.clone())).collect();
         // A statement may have begun in the previous month.

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::overtaken;
 use crate::{
+    confirm::{self, Answer},
     failure::{Exit, Failure},
     invocation::Invocation,
     roll::{Elector, ballot, names, read, stands},
@@ -39,8 +40,37 @@ pub(crate) struct Amend {
     notice: Option<Duration>,
 }
 
+/// Proposes a charter without an elector that is going, if `is_wanted` or the person at the terminal says so.
+pub(crate) async fn offer_without(
+    elector: Elector,
+    (operator_id, name): (&str, &str),
+    is_wanted: bool,
+    at: &Invocation,
+) -> Result<(), Failure> {
+    let question = format!("Type amend to propose a charter without the elector {}: ", say::printable(name));
+    if !is_wanted && confirm::ask(&question, "amend")? != Answer::Yes {
+        say::warning(format!(
+            "{} remains an elector, and counts towards the ballots that a proposal needs. To change that: bocage \
+             charter amend --without {operator_id}",
+            say::printable(name)
+        ));
+        return Ok(());
+    }
+    let without = vec![operator_id.to_owned()];
+    let amend = Amend { elector, without, quorum: None, admissions: None, dominance: None, notice: None };
+    at.say.step(amend.propose(at).await?.1);
+    Ok(())
+}
+
 impl Amend {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
+        let (proposal, text) = self.propose(at).await?;
+        at.say.done(&proposal, text);
+        Ok(())
+    }
+
+    /// Returns the result for programs and for people.
+    async fn propose(self, at: &Invocation) -> Result<(serde_json::Value, String), Failure> {
         let known = self.elector.known(at).await?;
         let key = self.elector.elector_key(&known)?;
         if let Some(coming) = &known.roll.coming {
@@ -79,10 +109,7 @@ impl Amend {
         } else {
             format!(" It takes effect {} after passing.", say::duration(old.notice))
         };
-        at.say.done(
-            &json!({ "motion": id, "version": version, "yes": motion.yes.len(), "needed": motion.needed }),
-            format!("Version {version}: {}.{more}", stands(motion, wall().0)),
-        );
-        Ok(())
+        let proposal = json!({ "motion": id, "version": version, "yes": motion.yes.len(), "needed": motion.needed });
+        Ok((proposal, format!("Version {version}: {}.{more}", stands(motion, wall().0))))
     }
 }

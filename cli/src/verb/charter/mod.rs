@@ -1,5 +1,5 @@
 //! `bocage charter`: the rules that the operators agreed on, and how they change them.
-mod amend;
+pub(super) mod amend;
 mod show;
 mod vote;
 

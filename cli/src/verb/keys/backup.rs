@@ -44,16 +44,13 @@ impl Backup {
         // Whatever is wrong with the file is found now and not when it is needed.
         let key = load(&path)?;
         let mut bytes = fs::read(&path).map_err(|error| Failure::io(path.display(), &error))?;
-        let mut recipient = Recipient::new(self.passphrase.new_one()?);
-        recipient.set_work_factor(WORK_FACTOR);
+        let passphrase = self.passphrase.new_one()?;
         if let Some(genesis) = key.genesis().filter(|_| key.kind == Kind::Tenant) {
             let mut kit = Kit::new(genesis.tenant(), vec![key.clone()]);
             kit::refresh(at, &Tenant::of(path.clone(), key.clone()), &mut kit).await;
             bytes = kit::append_to_key_file(&bytes, &kit);
         }
-        let sealed = age::encrypt(&recipient, &bytes)
-            .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the key: {error}")))?;
-        write_new(&to, &sealed)?;
+        write_new(&to, &encrypt(passphrase, &bytes)?)?;
         let said = json!({ "key": path, "backup": to, "serial": key.successions.len() });
         at.say.done(
             &said,
@@ -68,8 +65,15 @@ impl Backup {
     }
 }
 
+pub(crate) fn encrypt(passphrase: age::secrecy::SecretString, bytes: &[u8]) -> Result<Vec<u8>, Failure> {
+    let mut recipient = Recipient::new(passphrase);
+    recipient.set_work_factor(WORK_FACTOR);
+    age::encrypt(&recipient, bytes)
+        .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the backup: {error}")))
+}
+
 /// For its owner's eyes only, and never over another file.
-pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let failed = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => Failure::new(
             Exit::Conflict,

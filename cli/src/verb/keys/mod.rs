@@ -1,13 +1,13 @@
 //! `bocage keys`: change, recover and revoke keys, keep copies of them. What is said goes to one node, which tells the mesh.
 pub(crate) mod card;
 pub(crate) mod make;
-mod backup;
+pub(super) mod backup;
 mod handover;
 mod kit;
-mod passphrase;
+pub(super) mod passphrase;
 pub(crate) mod recover;
 mod resolve;
-mod restore;
+pub(super) mod restore;
 mod revoke;
 mod rewrap;
 mod rotate;

@@ -18,7 +18,7 @@ use crate::{
 const CHARS_MIN: usize = 10;
 
 #[derive(Debug, Args, Serialize, Deserialize)]
-pub(super) struct From {
+pub(crate) struct From {
     /// Read the passphrase from the first line of this file [default: prompt]
     #[arg(long, value_name = "FILE", env = "BOCAGE_PASSPHRASE_FILE")]
     passphrase_file: Option<PathBuf>,
@@ -26,7 +26,7 @@ pub(super) struct From {
 
 impl From {
     /// A new one, asked twice.
-    pub(super) fn new_one(&self) -> Result<SecretString, Failure> {
+    pub(crate) fn new_one(&self) -> Result<SecretString, Failure> {
         let phrase = if let Some(path) = &self.passphrase_file {
             first_line(path)?
         } else {

@@ -53,7 +53,7 @@ impl Restore {
     }
 }
 
-pub(super) fn decrypt(path: &Path, sealed: &[u8], passphrase: &From) -> Result<Vec<u8>, Failure> {
+pub(crate) fn decrypt(path: &Path, sealed: &[u8], passphrase: &From) -> Result<Vec<u8>, Failure> {
     let mut identity = Identity::new(passphrase.known_one()?);
     identity.set_max_work_factor(WORK_FACTOR_MAX);
     age::decrypt(&identity, sealed).map_err(|error| {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use bocage_node::{hoster::HostedApp, traffic::Transfer};
+use bocage_node::hoster::HostedApp;
 use clap::Args;
 
 use super::hosted::{Hosted, cores};
@@ -10,7 +10,7 @@ use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Resources are shown as used / reserved. CPU use is the time since the instances started.
-Traffic is counted since the node started.")]
+Traffic is counted since the node started. WRITTEN covers volumes and scratch space.")]
 pub(crate) struct Apps {
     #[command(flatten)]
     whose: Whose,
@@ -33,13 +33,30 @@ impl Apps {
 }
 
 fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
-    let headers = ["APP", "CELL", "TENANT", "KIND", "REPLICA", "INSTANCES", "CPU", "MEMORY", "DISK", "IN", "OUT"];
+    let headers = [
+        "APP",
+        "CELL",
+        "TENANT",
+        "KIND",
+        "REPLICA",
+        "INSTANCES",
+        "CPU",
+        "MEMORY",
+        "DISK",
+        "IN",
+        "OUT",
+        "WRITTEN",
+        "HEALTH",
+    ];
     let mut text =
         if apps.is_empty() { "No apps are on this node.\n".into() } else { say::table(headers, apps.iter().map(row)) };
     let mut note = |app: &str, cell: &str, state: &str, reason: &str| {
         let _ = writeln!(text, "{}", say::printable(&format!("{app} ({}) {state} ({reason})", say::short(cell))));
     };
     for app in apps {
+        if let Some(health) = app.health.as_ref().filter(|health| matches!(&health.state[..], "down" | "degraded")) {
+            note(&app.app, &app.cell, &format!("is {}", health.state), &health.summary);
+        }
         if let Some(reason) = &app.eviction {
             let state = if app.evictable { "waits for another node" } else { "waits for its nodes to be upgraded" };
             note(&app.app, &app.cell, state, reason);
@@ -69,45 +86,62 @@ fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
 
 /// Empty unless a tenant has several apps.
 fn by_tenant(apps: &[HostedApp]) -> String {
-    let mut tenants = BTreeMap::<_, (usize, Transfer)>::new();
-    for (app, traffic) in apps.iter().filter_map(|app| Some((app, app.traffic?))) {
-        let (count, sum) = tenants.entry((&app.tenant_id, &app.tenant_alias)).or_default();
-        (*count, *sum) = (*count + 1, sum.plus(traffic));
+    let mut tenants = BTreeMap::<_, Vec<&HostedApp>>::new();
+    for app in apps {
+        tenants.entry(&app.tenant_id).or_default().push(app);
     }
-    if tenants.values().all(|(count, _)| *count == 1) {
+    if tenants.values().all(|apps| apps.len() == 1) {
         return String::new();
     }
-    let rows = tenants.into_iter().map(|((id, alias), (count, sum))| {
-        let name = alias.clone().unwrap_or_else(|| say::short(id));
-        [name, count.to_string(), say::in_bytes(sum.received_bytes), say::in_bytes(sum.sent_bytes)]
+    let rows = tenants.into_values().map(|apps| {
+        let total = |of: fn(&HostedApp) -> Option<u64>| apps.iter().copied().map(of).sum::<Option<u64>>();
+        [
+            tenant(apps[0]),
+            apps.len().to_string(),
+            known(total(|app| app.used.cpu_micros), seconds),
+            known(total(|app| app.used.memory_bytes), say::in_bytes),
+            known(total(|app| app.used.disk_bytes()), say::in_bytes),
+            known(total(|app| app.used.written_bytes), say::in_bytes),
+            known(total(|app| Some(app.traffic?.received_bytes)), say::in_bytes),
+            known(total(|app| Some(app.traffic?.sent_bytes)), say::in_bytes),
+        ]
     });
-    format!("\n{}", say::table(["TENANT", "APPS", "IN", "OUT"], rows))
+    format!("\n{}", say::table(["TENANT", "APPS", "CPU", "MEMORY", "DISK", "WRITTEN", "IN", "OUT"], rows))
 }
 
 fn deleted_row(app: &HostedApp) -> [String; 5] {
-    let [name, cell, tenant, .., disk, _, _] = row(app);
+    let [name, cell, tenant, .., disk, _, _, _, _] = row(app);
     [name, cell, tenant, disk, app.kept_until_ms.map(say::time).unwrap_or_default()]
 }
 
-fn row(app: &HostedApp) -> [String; 11] {
+fn row(app: &HostedApp) -> [String; 13] {
     let HostedApp { used, reserved, .. } = app;
-    let both = |used: Option<String>, reserved: String| format!("{} / {reserved}", used.as_deref().unwrap_or("?"));
-    let bytes = |used: Option<u64>, reserved| both(used.map(say::in_bytes), say::in_bytes(reserved));
-    let seconds = |micros: u64| format!("{}.{} s", micros / 1_000_000, micros / 100_000 % 10);
+    let bytes = |used: Option<u64>, reserved| format!("{} / {}", known(used, say::in_bytes), say::in_bytes(reserved));
     [
         say::printable(&app.app),
         say::short(&app.cell),
-        app.tenant_alias.clone().unwrap_or_else(|| say::short(&app.tenant_id)),
+        tenant(app),
         app.kind.clone(),
         app.replica.clone().unwrap_or_else(|| "-".into()),
         if app.instances.is_empty() { "-".into() } else { app.instances.join(", ") },
-        both(used.cpu_micros.map(seconds), cores(reserved.cpu_millis)),
+        format!("{} / {}", known(used.cpu_micros, seconds), cores(reserved.cpu_millis)),
         bytes(used.memory_bytes, reserved.memory_bytes),
-        bytes(
-            used.volume_bytes.map(|it| it.saturating_add(used.release_bytes).saturating_add(used.object_bytes)),
-            reserved.disk_bytes,
-        ),
-        app.traffic.map_or_else(|| "?".into(), |it| say::in_bytes(it.received_bytes)),
-        app.traffic.map_or_else(|| "?".into(), |it| say::in_bytes(it.sent_bytes)),
+        bytes(used.disk_bytes(), reserved.disk_bytes),
+        known(app.traffic.map(|traffic| traffic.received_bytes), say::in_bytes),
+        known(app.traffic.map(|traffic| traffic.sent_bytes), say::in_bytes),
+        known(used.written_bytes, say::in_bytes),
+        app.health.as_ref().map_or_else(|| "-".into(), |health| say::printable(&health.state)),
     ]
+}
+
+fn tenant(app: &HostedApp) -> String {
+    app.tenant_alias.clone().unwrap_or_else(|| say::short(&app.tenant_id))
+}
+
+fn known(value: Option<u64>, format: fn(u64) -> String) -> String {
+    value.map_or_else(|| "?".into(), format)
+}
+
+fn seconds(micros: u64) -> String {
+    format!("{}.{} s", micros / 1_000_000, micros / 100_000 % 10)
 }

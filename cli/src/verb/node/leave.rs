@@ -6,15 +6,17 @@ use bocage_node::control::{
     roll::{Party, Roll},
 };
 use clap::Args;
+use serde_json::json;
 
-use super::drain::How;
+use super::{drain::How, farewell};
 use crate::{
     confirm::{self, Answer},
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    roll::Elector,
     say,
-    verb::offer::Whose,
+    verb::{charter::amend::offer_without, offer::Whose},
 };
 
 #[derive(Debug, Args)]
@@ -23,7 +25,13 @@ pub(crate) struct Leave {
     whose: Whose,
     #[command(flatten)]
     how: How,
-    /// Do not ask, even if the remaining electors may have no quorum
+    /// Only tell your customers that you are leaving, so that they can find another hoster
+    #[arg(long, conflicts_with_all = ["deadline", "as_crash", "amend"])]
+    announce: bool,
+    /// If this is an elector's last node, also propose a charter without it
+    #[arg(long)]
+    amend: bool,
+    /// Do not ask, even if you still have customers or the remaining electors may have no quorum
     #[arg(long, short)]
     yes: bool,
 }
@@ -31,17 +39,56 @@ pub(crate) struct Leave {
 impl Leave {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let control = self.whose.control(at)?;
-        if let Some(warning) = quorum_warning(&control).await? {
-            say::warning(warning);
-            if !self.yes && confirm::ask("Type leave to leave anyway: ", "leave")? == Answer::Other {
-                return Err(Failure::new(Exit::Usage, "unconfirmed", "leaving was not confirmed; nothing was changed")
-                    .next("hand over to other electors first, or add --yes"));
-            }
+        let (node, customers) = (control.status().await?, farewell::customers(&control).await?);
+        if self.announce {
+            let apps = farewell::announce(&control, at, &customers).await?;
+            let text = format!("You still bill {}. Repeat this to see who has moved.", say::counted(apps, "app"));
+            at.say.done(&json!({ "apps_billed": apps }), format!("{text} {}", farewell::MONEY));
+            return Ok(());
+        }
+        let is_last = node.peers.iter().all(|peer| peer.operator != node.operator);
+        let lack_of_electors = quorum_warning(&control).await?;
+        let abandoned = (is_last && !customers.is_empty()).then(|| {
+            let customers = say::counted(customers.len(), "customer");
+            format!(
+                "this is your last running node, and it has {customers}. To give them time, run `bocage node leave \
+                 --announce` first. {}",
+                farewell::MONEY
+            )
+        });
+        let warnings: Vec<_> = lack_of_electors.into_iter().chain(abandoned).collect();
+        warnings.iter().for_each(say::warning);
+        if !warnings.is_empty() && !self.yes && confirm::ask("Type leave to leave anyway: ", "leave")? == Answer::Other
+        {
+            return Err(Failure::new(Exit::Usage, "unconfirmed", "leaving was not confirmed; nothing was changed")
+                .next("follow the warnings first, or add --yes"));
+        }
+        if is_last {
+            self.hand_over_vote(&control, at, &node.operator_id).await?;
+        } else if !customers.is_empty() {
+            say::warning("your customer register and invoices are on this node: keep them with `bocage node backup`");
         }
         let drained = self.how.run(&control, at).await?;
+        if is_last {
+            farewell::announce(&control, at, &customers).await?;
+        }
+        if let Err(failure) = farewell::close_books(self.whose.control(at)?).await {
+            say::warning(format!("not all statements are signed: {}", failure.what));
+        }
         let left = control.leave(&drain::Leave { cells: drained.cells.into_iter().collect() }).await?;
         at.say.result(&left, shown);
         Ok(())
+    }
+
+    async fn hand_over_vote(&self, control: &Control, at: &Invocation, operator_id: &str) -> Result<(), Failure> {
+        let roll = control.get::<Roll>("/v1/roll").await?;
+        let has_others = roll.operators.iter().any(|it| it.operator_id != operator_id && it.excluded_ms.is_none());
+        let own = roll.operators.iter().find(|it| it.operator_id == operator_id && it.elector);
+        let Some(own) = own.filter(|_| has_others && roll.coming.is_none() && (self.amend || !self.yes)) else {
+            return Ok(());
+        };
+        let elector = Elector { dir: self.whose.dir.clone(), operator_key: self.whose.operator_key.clone() };
+        offer_without(elector, (operator_id, &own.name), self.amend, at).await
     }
 }
 
@@ -81,7 +128,8 @@ fn shown(left: &Left) -> String {
     );
     let _ = writeln!(
         text,
-        "\nThe node has left the mesh and is stopping. The file {} in its directory prevents a restart.",
+        "\nThe node has left the mesh and is stopping. The file {} in its directory prevents a restart.\n\
+         To invoice or settle later, delete that file and start the node, which stays drained.",
         drain::LEFT
     );
     text

@@ -8,7 +8,11 @@ mod join;
 mod renew;
 mod status;
 pub(super) mod drain;
+pub(super) mod pause;
+mod repeats;
 mod leave;
+mod farewell;
+mod backup;
 mod public;
 pub(super) mod ports;
 mod hosted;
@@ -44,10 +48,16 @@ pub(crate) enum Node {
     Join(join::Join),
     /// Renew a node's certificate
     Renew(renew::Renew),
+    /// Wait for a node's turn to reboot, move its instances away, and keep its copies
+    Pause(pause::Pause),
     /// Move a node's replicas and instances elsewhere so that it can be stopped
     Drain(drain::Drain),
     /// Drain a node and permanently remove it from the mesh
     Leave(leave::Leave),
+    /// Write a node's keys, settings, customers and invoices to an encrypted file
+    Backup(backup::Backup),
+    /// Create a node's directory from its backup, such as on a new disk
+    Restore(backup::Restore),
     /// Show a node's state, peers and offer
     Status(status::Status),
     /// List the apps on a node, their tenants and what they use
@@ -101,8 +111,11 @@ impl Node {
             Self::Run(run) => run.run(at),
             Self::Join(join) => join.run(at),
             Self::Renew(renew) => wait(renew.run(at)),
+            Self::Pause(pause) => wait(pause.run(at)),
             Self::Drain(drain) => wait(drain.run(at)),
             Self::Leave(leave) => wait(leave.run(at)),
+            Self::Backup(backup) => backup.run(at).map(|()| ExitCode::SUCCESS),
+            Self::Restore(restore) => restore.run(at).map(|()| ExitCode::SUCCESS),
             Self::Status(status) => wait(status.run(at)),
             Self::Apps(apps) => wait(apps.run(at)),
             Self::Refuse(refuse) => wait(refuse.run(at)),

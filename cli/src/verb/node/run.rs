@@ -27,7 +27,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-use super::{Folder, attempt::Attempt, init::refused, ports};
+use super::{Folder, attempt::Attempt, init::refused, ports, repeats::Repeats};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -256,7 +256,10 @@ pub(crate) fn log(format: LogFormat, verbose: u8) {
             Targets::new().with_default(Level::WARN).with_target("bocage", usual).with_target("s3s", LevelFilter::OFF)
         }
     };
-    let (log, layer) = (tracing_subscriber::registry().with(filter), fmt::layer().with_writer(io::stderr));
+    // Whoever asks for more detail gets every line.
+    let repeats = if verbose == 0 && said.is_none() { Repeats::start() } else { None };
+    let log = tracing_subscriber::registry().with(repeats).with(filter);
+    let layer = fmt::layer().with_writer(io::stderr);
     match format {
         LogFormat::Pretty => {
             let color = anstream::AutoStream::choice(&io::stderr()) != anstream::ColorChoice::Never;

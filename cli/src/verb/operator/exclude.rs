@@ -7,7 +7,8 @@ use serde_json::json;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
-    roll::{Elector, ballot, id_of, names, stands},
+    roll::{Elector, ballot, id_of, is_void, names, stands},
+    verb::charter::amend::offer_without,
 };
 
 #[derive(Debug, Args)]
@@ -17,6 +18,9 @@ pub(crate) struct Exclude {
     /// Reason shown to other electors (at most 256 bytes)
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
+    /// If the operator is an elector, also propose a charter without it
+    #[arg(long)]
+    amend: bool,
     #[command(flatten)]
     elector: Elector,
 }
@@ -57,6 +61,11 @@ impl Exclude {
             &json!({ "motion": id, "yes": motion.yes.len(), "needed": motion.needed, "effective_ms": motion.effective_ms }),
             format!("Exclude {}: {}.{more}", self.who, stands(motion, wall().0)),
         );
+        let is_proposed = after.roll.coming.is_some()
+            || after.roll.motions.iter().any(|it| it.matter == "amend" && it.effective_ms.is_none() && !is_void(it));
+        if operator.elector && !is_proposed {
+            offer_without(self.elector, (&operator.operator_id, &operator.name), self.amend, at).await?;
+        }
         Ok(())
     }
 }

@@ -15,13 +15,15 @@ use crate::{
     invocation::Invocation,
     say,
     target::Target,
-    verb::node::{Folder, drain::How},
+    verb::node::{Folder, drain::How, pause},
 };
 
 const UNIT: &str = "bocage-runner.service";
 const VOLUMES_UNIT: &str = "bocage-volumes.service";
 /// The wait for the node to reach the new runner.
 const RETURN_MAX: Duration = Duration::from_mins(2);
+/// If the runner does not return, the node's copies are replaced after this time.
+const PAUSE: Duration = Duration::from_mins(20);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("draining").args(["deadline", "as_crash"]).multiple(true).requires("drain")))]
@@ -29,6 +31,9 @@ const RETURN_MAX: Duration = Duration::from_mins(2);
 pub(super) struct Restart {
     #[command(flatten)]
     folder: Folder,
+    /// Pause the node first, so that its instances move away and return afterwards
+    #[arg(long, conflicts_with = "drain")]
+    pause: bool,
     /// Drain the node first, and accept work again afterwards
     #[arg(long)]
     drain: bool,
@@ -68,17 +73,22 @@ impl Restart {
             .map_err(|it| it.next("if systemd does not run the runner, restart it with its supervisor"))?;
         at.say.step(effects(&apps).trim_end());
         let ends_drain = self.drain && control.status().await?.draining_since_ms.is_none();
-        if self.drain {
+        if self.pause {
+            pause::pause(&control, at, PAUSE, None).await?;
+        } else if self.drain {
             self.how.run(&control, at).await?;
         } else if !self.yes && !apps.is_empty() && confirm::ask("Type restart to continue: ", "restart")? != Answer::Yes
         {
             return Err(Failure::new(Exit::Usage, "unconfirmed", "the restart was not confirmed; nothing was changed")
-                .next("add --drain to move the apps away first, or --yes to interrupt them"));
+                .next("add --pause to move the apps away first, or --yes to interrupt them"));
         }
         let undo = if ends_drain { "; once it runs: bocage node drain --undo" } else { "" };
         restart(&control, self.volumes && is_apart)
             .await
             .map_err(|it| it.next(format!("read its log: journalctl -u {UNIT}{undo}")))?;
+        if self.pause {
+            pause::resume(&control, at).await?;
+        }
         if ends_drain {
             control.put_json("/v1/drain", &None::<NewDrain>).await?;
         }

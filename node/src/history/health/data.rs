@@ -90,7 +90,8 @@ impl View<'_> {
     /// A clause about the worst that is wrong with the copies of an app that serves.
     pub(super) fn data_problem(&self) -> Option<String> {
         let voters = || self.reports().filter(|(by, _)| by.votes);
-        if let Some((by, report)) = voters().find(|(_, it)| it.state != DataState::Current) {
+        let is_planned = |by: &Member, report: &DataReport| self.is_paused(by.node) && !report.state.is_broken();
+        if let Some((by, report)) = voters().find(|(by, it)| it.state != DataState::Current && !is_planned(by, it)) {
             let (current, all) = (self.current_copies(), self.app.voters().count());
             return Some(format!("{}; {current} of {all} copies are current", fault(by, report)));
         }

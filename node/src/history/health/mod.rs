@@ -3,6 +3,7 @@
 pub(crate) mod backups;
 mod data;
 mod integrity;
+mod pause;
 pub(crate) mod room;
 
 use std::{collections::BTreeSet, convert::Infallible};
@@ -18,10 +19,11 @@ use bocage_protocol::{
         rollout::{Observations, Phase, Severity, Trouble},
     },
     id::NodeId,
-    internal::FOR_RESERVES,
+    internal::{FOR_RESERVES, pause::Pauses},
 };
 
 use super::{
+    incidents::FIND_A_HOSTER,
     shown::{AppHealth, AppSummary, Move},
     wording::{clause, copies, instances, place, plain, rfc3339},
 };
@@ -34,6 +36,7 @@ pub(crate) struct View<'a> {
     observations: Observations,
     data: Data,
     contract: Contract,
+    pauses: Pauses,
 }
 
 /// Puts changes of health in the timeline. It goes by recorded outages, because a new daemon has no connections yet.
@@ -65,6 +68,15 @@ impl<'a> View<'a> {
         Self::new(app, app.voters().map(|node| (node, is_up(node))))
     }
 
+    /// For any of the app's nodes. Only a voter is connected to all the others.
+    pub(crate) fn of_host(app: &'a Description, me: NodeId, is_up: impl Fn(NodeId) -> bool) -> Self {
+        if app.voters().any(|voter| voter == me) {
+            Self::of_voter(app, |node| node == me || is_up(node))
+        } else {
+            Self::new(app, std::iter::empty())
+        }
+    }
+
     /// What is `seen` now overrides the recorded outages.
     fn new(app: &'a Description, seen: impl Iterator<Item = (NodeId, bool)>) -> Self {
         let mut lost: BTreeSet<_> = app.history().iter().flat_map(|it| &it.unreachable).copied().collect();
@@ -81,6 +93,7 @@ impl<'a> View<'a> {
             observations: app.observations(),
             data: app.data().unwrap_or_default(),
             contract: app.contract().unwrap_or_default(),
+            pauses: Pauses::of(app),
         }
     }
 
@@ -135,10 +148,14 @@ impl<'a> View<'a> {
                     count => ("healthy", format!("Serving from {}, with {data} of the data.", instances(count))),
                 }
             });
+        summary.extend(self.pause_note(state));
         summary.extend(self.unmentioned_faults(&summary));
         summary.extend(self.room_notes());
         summary.extend(self.data_notes());
         summary.extend(self.integrity_note());
+        if self.contract.orphaned.is_some() && self.app.removed.is_none() {
+            summary = format!("{summary} Its billing hoster is gone. {FIND_A_HOSTER}");
+        }
         if matches!(state, "degraded" | "down")
             && self.contract.pending(&self.app.policy, crate::settings::wall()).next().is_some()
         {
@@ -201,6 +218,15 @@ impl<'a> View<'a> {
         })
     }
 
+    /// For an app that is down: whether its own code is the cause, so that no hoster can help.
+    pub(crate) fn has_failed_by_itself(&self) -> bool {
+        let has_working_nodes = self.has_quorum()
+            && self.lost_volume_quorum().is_none()
+            && self.leases().all(|lease| self.volume_fault(lease.node).is_none());
+        let has_failed = self.worst(Severity::Down).is_some() || self.failure().is_some();
+        has_working_nodes && (has_failed || failure::message(self.app).is_some() || self.refusal().is_some())
+    }
+
     fn refuses(&self, node: NodeId) -> bool {
         self.contract.refusing().any(|it| it.0 == node)
     }
@@ -222,12 +248,13 @@ impl<'a> View<'a> {
     fn problem(&self) -> Option<String> {
         let (app, reachable) = (self.app, self.reachable_voters());
         let (wanted, min) = (app.policy.voters as usize, app.policy.scale.min as usize);
+        let paused = app.voters().filter(|voter| !self.reaches(*voter) && self.is_paused(*voter)).count();
         let at_home = self.serving().filter(|it| !app.policy.is_away(it.jurisdiction)).count();
         let problem = if let Some(problem) = self.integrity_problem() {
             problem
         } else if let Some(trouble) = self.worst(Severity::Degraded) {
             trouble
-        } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node)) {
+        } else if let Some(at) = self.locations().find(|it| !self.reaches(it.node) && !self.is_paused(it.node)) {
             format!("{} is not responding; {reachable} of {} copies can be reached", place(&at), app.voters().count())
         } else if let Some(target) = ports::Facts::of(app).unallotted(app) {
             format!("no public TCP port is allotted to {target}")
@@ -237,7 +264,7 @@ impl<'a> View<'a> {
             problem
         } else if let Some(error) = self.failure() {
             format!("release {} failed to start on a node: {}", app.current, clause(error))
-        } else if reachable < wanted {
+        } else if reachable + paused < wanted {
             format!("the data has only {reachable} of {wanted} copies")
         } else if at_home < min {
             format!("from only {at_home} of {}", instances(min))

@@ -35,12 +35,15 @@ pub struct Failover {
 impl View<'_> {
     /// The successor, while it can be reached.
     pub(crate) fn successor(&self) -> Option<(Successor, &Member)> {
-        let successor = Successor::of(self.app).filter(|successor| self.reaches(successor.node))?;
+        let successor = Successor::dependable(self.app).filter(|successor| self.reaches(successor.node))?;
         Some((successor, self.app.members.iter().rfind(|member| member.node == successor.node)?))
     }
 
     /// What the app as a whole survives: no more than its data does, and than its successor has room for.
     pub(crate) fn promised_grade(&self) -> Grade {
+        if self.pause().is_some() {
+            return Grade::Nothing;
+        }
         if !Successor::is_needed_by(self.app) {
             return self.grade();
         }
@@ -71,6 +74,12 @@ impl View<'_> {
         if self.app.leases.is_empty() {
             return "the app has no instance".into();
         }
+        if let Some(pause) = self.pause_clause() {
+            return plain(&pause);
+        }
+        if Successor::of(self.app).is_some_and(|successor| successor.promise.is_lent) {
+            return "its successor is running the apps of a paused node, until that returns".into();
+        }
         let unanswered = "no other voter has reserved room yet, and one that runs 0.3.0 or older never does";
         plain(&summary(&self.waits(Wanted::Successor)).unwrap_or_else(|| unanswered.into()))
     }
@@ -78,7 +87,7 @@ impl View<'_> {
     /// Sentences about each thing that the app lacks because no node has room for it.
     pub(super) fn room_notes(&self) -> Vec<String> {
         let app = self.app;
-        if app.removed.is_some() || app.policy.scale.max == 0 || !self.has_quorum() {
+        if app.removed.is_some() || app.policy.scale.max == 0 || !self.has_quorum() || self.pause().is_some() {
             return Vec::new();
         }
         let working = self.leases().filter(|lease| !matches!(lease.state, InstanceState::Failed(_)));
@@ -87,7 +96,8 @@ impl View<'_> {
             at_home.filter(|lease| self.has_usable_copy(lease.node)).count() < app.policy.scale.min as usize;
         let has_learner = app.members.iter().any(|member| !member.votes && app.policy.is_home(member.jurisdiction));
         let lacks_copy = self.current_copies() < app.policy.voters as usize && !has_learner;
-        let lacks_successor = Successor::is_needed_by(app) && self.successor().is_none() && !lacks_instance;
+        let has_successor = Successor::of(app).is_some_and(|successor| self.reaches(successor.node));
+        let lacks_successor = Successor::is_needed_by(app) && !has_successor && !lacks_instance;
         let notes = [
             (lacks_instance, Wanted::Instance, INSTANCE_WAITS),
             (lacks_copy, Wanted::Replica, "A new copy is waiting for room: "),

@@ -168,6 +168,13 @@ impl Driver for Containers {
         Some(volumes::report::of(self.runner.as_ref(), app).await)
     }
 
+    async fn is_fetching_history(&self, app: &Description) -> bool {
+        let Some(runner) = self.runner.as_ref().filter(|_| app.policy.has_volumes()) else { return false };
+        let asked =
+            bocage_volume::internal::is_fetching_history(&runner.volumes.client, bocage_volume::GroupId(app.cell.0));
+        matches!(timeout(INFO_MAX, asked).await, Ok(Ok(true)))
+    }
+
     /// Unpacks the images now, so that a failover does not have to.
     async fn stand_by(&self, app: &Description) -> Option<Duration> {
         let (me, workload) = (self.host.apps.me, &app.release()?.workload);

@@ -11,9 +11,26 @@ const RESOURCES = [
   ['Memory', 'memory_bytes', bytes, 'memory_gib_hour_micro', 'GiB'],
   ['Disk', 'disk_bytes', bytes, 'disk_gib_hour_micro', 'GiB'],
 ];
+const tenantOf = (app) => app.tenant_alias ?? mono(short(app.tenant_id));
+const seconds = (micros) => `${(micros / 1e6).toFixed(1)} s`;
+const USES = [
+  ['CPU time', (used) => used.cpu_micros, seconds],
+  ['Memory', (used) => used.memory_bytes, bytes],
+  ['Disk', (used) => (used.volume_bytes ?? 0) + used.release_bytes + used.object_bytes, bytes],
+  ['Written', (used) => used.written_bytes, bytes],
+];
+const total = (apps, amount) => apps.reduce((sum, app) => sum + (amount(app.used) ?? 0), 0);
+// Each row is the list of one tenant's apps.
+const TENANTS = [
+  ['Tenant', (apps) => tenantOf(apps[0])],
+  ['Apps', (apps) => apps.length, 'end'],
+  ...USES.map(([name, amount, format]) => [name, (apps) => format(total(apps, amount)), 'end']),
+];
+const byTenant = (apps) => [...Map.groupBy(apps, (app) => app.tenant_id).values()];
 const HOSTED = [
   ['App', (it) => titled(it.app, it.eviction ? `Being evicted: ${it.eviction}` : capital(it.kind))],
-  ['Tenant', (it) => it.tenant_alias ?? mono(short(it.tenant_id))],
+  ['Health', (it) => (it.health ? html`<span title=${it.health.summary}>${stateBadge(it.health.state)}</span>` : '')],
+  ['Tenant', tenantOf],
   ['Replica', (it) => (it.replica ? capital(it.replica) : muted('None'))],
   ['Instance', (it) => (it.instances.length ? it.instances.map(stateBadge) : muted('None'))],
   ...RESOURCES.map(([name, field, format]) => [name, (it) => format(it.reserved[field]), 'end']),
@@ -40,7 +57,11 @@ function Details({ node, status: { offer, draining_since_ms: draining, disk_faul
     ${offer && html`<${Stats} items=${gauges(offer)} />`}
     <${Card} title="Hosted apps" hint="With the resources that each reserves here.">
       <${Loaded} query=${apps}>${(rows) => html`<${Table} columns=${HOSTED} rows=${rows} empty=${empty} />`}<//>
-    <//>`;
+    <//>
+    ${apps.data?.length > 0 &&
+    html`<${Card} title="Use by tenant" hint="CPU time and writes start again from zero after a restart.">
+      <${Table} columns=${TENANTS} rows=${byTenant(apps.data)} />
+    <//>`}`;
 }
 
 export function Capacity({ node }) {

@@ -1,6 +1,9 @@
 //! Gives a replica this daemon's own view of its app.
 
-use bocage_protocol::cell::{Description, Member};
+use bocage_protocol::{
+    cell::{Description, Member},
+    internal::pause::Pauses,
+};
 use bocage_volume::{Desired, Error, GroupId, Guard, Node};
 
 use super::{super::runner::EPOCHS_PER_LEASE, Volumes};
@@ -30,6 +33,7 @@ impl Volumes {
         let (mut guard, plan, data) =
             (Guard::new(&self.host.apps.keys), app.volume_plan(), app.data().unwrap_or_default());
         bocage_volume::internal::set_tenant(&mut guard, app.tenant.0);
+        bocage_volume::internal::set_paused_member(&mut guard, Pauses::of(app).under_way().is_some());
         let desired =
             || app.members.iter().filter(|it| plan.voters.contains(&it.node) || plan.learners.contains(&it.node));
         guard.operators = desired().map(|it| (Node(it.node.0), it.operator.0)).collect();
