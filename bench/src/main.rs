@@ -91,6 +91,8 @@ enum What {
     },
     /// Kill nodes of a mesh that is booked with databases under writes, and time the failovers; needs root
     BookedFire(pilot::fire::Options),
+    /// All hosters of a mesh that is booked with databases under writes ask to pause at once, and reboot; needs root
+    Reboots(pilot::reboots::Options),
     /// Run seeded deploys and faults on a booked mesh, and check the results against a model; needs root
     Pilot(pilot::Options),
     /// One of three countries is cut off from the others: nine machines in network namespaces with emulated links
@@ -212,6 +214,9 @@ async fn main() -> anyhow::Result<ExitCode> {
     let mut figures: Vec<Figure> = Vec::new();
     if let What::BookedFire(options) = &args.what {
         figures.extend(pilot::fire::measure(&bocage, options).await?);
+    }
+    if let What::Reboots(options) = &args.what {
+        figures.extend(pilot::reboots::measure(&bocage, options).await?);
     }
     if let What::Instructions(options) = &args.what {
         figures.extend(instructions::measure(&bocage, options, runs).await?);

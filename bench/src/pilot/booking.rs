@@ -12,7 +12,7 @@ use super::{
     workload::{
         Endpoint, Kind,
         bucket::Bucket,
-        project::Project,
+        project::{DATABASE_MEMORY_MIB, Project},
         writer::{Target, Writer},
     },
 };
@@ -54,6 +54,14 @@ pub(super) async fn set_offers(mesh: &Mesh, offer: Offer) -> anyhow::Result<()> 
     Ok(())
 }
 
+/// The other operators make up for the capacity of one that goes.
+pub(super) async fn raise_offers(session: &mut Session<'_>) -> anyhow::Result<()> {
+    let nodes = u64::try_from(session.mesh.nodes().len())?;
+    let offer = &mut session.setup.offer;
+    offer.memory_mib = (offer.memory_mib * nodes).div_ceil(nodes - 1) + DATABASE_MEMORY_MIB;
+    set_offers(&session.mesh, session.setup.offer).await
+}
+
 /// Deploys `SQLite` databases until the mesh refuses every tenant.
 pub(super) async fn fill(session: &mut Session<'_>) -> anyhow::Result<()> {
     let is_wanted = |session: &Session<'_>| {
@@ -84,7 +92,7 @@ pub(super) fn new_project(session: &Session<'_>, kind: Kind) -> Project {
         Kind::Site => format!("site-{number}"),
         Kind::Bucket => BUCKET.to_owned(),
     };
-    Project { name, kind, number, release: 1 }
+    Project { name, kind, number, release: 1, has_history: session.setup.with_history }
 }
 
 /// Adds the app to the mesh and the model, and starts its writer. Returns whether there was room.

@@ -30,10 +30,10 @@ use crate::{
 };
 
 /// What a database reserves with its three replicas, as `docs/reference/manifest.md` states it.
-const APP_MEMORY_MIB: u64 = DATABASE_MEMORY_MIB + 3 * 16;
+pub(super) const APP_MEMORY_MIB: u64 = DATABASE_MEMORY_MIB + 3 * 16;
 const APP_CPU_MILLIS: u64 = DATABASE_CPU_MILLIS + 3 * 20;
 /// The share of the memory that instances and replicas must be able to book.
-const MEMORY_BOOKED_PERCENT_MIN: u64 = 70;
+pub(super) const MEMORY_BOOKED_PERCENT_MIN: u64 = 70;
 /// CPU needs no reserve. The rest is lost to rounding on each node.
 const CPU_BOOKED_PERCENT: u64 = 90;
 
@@ -198,6 +198,7 @@ impl Options {
             databases_max: None,
             with_faults: false,
             with_backups: false,
+            with_history: false,
             write_interval: Duration::from_millis(self.write_interval_ms),
             slack: 1,
         })

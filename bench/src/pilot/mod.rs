@@ -14,6 +14,7 @@ mod report;
 mod workload;
 mod harness;
 pub(crate) mod fire;
+pub(crate) mod reboots;
 
 use std::{
     path::PathBuf,
@@ -104,6 +105,7 @@ async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64
         databases_max: options.databases,
         with_faults: true,
         with_backups: options.needs_backups(),
+        with_history: false,
         write_interval: Duration::from_millis(options.write_interval_ms),
         slack: options.slack,
     };

@@ -16,6 +16,8 @@ pub(super) struct Model {
     pub(super) deleted: Vec<DeletedApp>,
     /// The mesh is promised to survive one failure at a time.
     pub(super) dead: Option<Node>,
+    /// How many more operators can go for good, so that a repair still finds a fourth.
+    pub(super) spare_operators: usize,
 }
 
 pub(super) struct App {

@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{
+    NODES,
     booking::{self, Offer},
     checks::{
         self, Violation,
@@ -33,6 +34,8 @@ pub(super) struct Setup {
     /// Whether disks can be filled and clocks set.
     pub(super) with_faults: bool,
     pub(super) with_backups: bool,
+    /// Whether all databases keep a point-in-time history, and not only those with backups.
+    pub(super) with_history: bool,
     pub(super) write_interval: Duration,
     pub(super) slack: u32,
 }
@@ -65,7 +68,7 @@ impl<'a> Session<'a> {
         let mesh = Mesh::start(bocage, setup.nodes, setup.with_faults, environment)?;
         booking::set_offers(&mesh, setup.offer).await?;
         Ok(Self {
-            model: Model::default(),
+            model: Model { spare_operators: setup.nodes - usize::try_from(*NODES.start())?, ..Model::default() },
             mesh,
             vault,
             images,

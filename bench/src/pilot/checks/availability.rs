@@ -15,6 +15,8 @@ pub(crate) const FAILOVER_MAX: Duration = Duration::from_secs(30);
 pub(crate) const SERVICE_FAULT_MAX: Duration = Duration::from_secs(15);
 /// For an app that is redeployed, or whose fault has just ended.
 pub(crate) const RESTART_MAX: Duration = Duration::from_secs(30);
+/// For an app whose instance is moved on purpose: [`PAUSE_MAX`], and as long again for its own stop and start.
+pub(crate) const MOVE_MAX: Duration = Duration::from_secs(10);
 /// A neighbour may multiply the p95 of commits by this.
 const SLOWDOWN_MAX: u32 = 5;
 const RESERVE_PATIENCE: Duration = Duration::from_mins(2);

@@ -3,6 +3,8 @@ pub(super) mod durability;
 pub(super) mod availability;
 pub(super) mod truth;
 pub(super) mod recall;
+pub(super) mod history;
+pub(super) mod payment;
 pub(super) mod completion;
 pub(super) mod hygiene;
 
@@ -19,6 +21,7 @@ pub(super) enum Property {
     Availability,
     Truth,
     Recall,
+    Payment,
     Completion,
     Hygiene,
 }

@@ -87,6 +87,15 @@ impl Cli {
         *self.entrances.lock().expect("no thread panics with the entrances") = nodes;
     }
 
+    pub(super) fn close_entrance(&self, node: &Node) {
+        self.entrances.lock().expect("no thread panics with the entrances").retain(|it| it.operator != node.operator);
+    }
+
+    pub(crate) fn open_entrance(&self, node: &Node) {
+        self.close_entrance(node);
+        self.entrances.lock().expect("no thread panics with the entrances").push(node.clone());
+    }
+
     /// Runs another program, records it in the journal, and returns its standard output.
     pub(crate) async fn tool(&self, program: &str, arguments: &[&str]) -> anyhow::Result<String> {
         let line = shell_line(program, arguments.iter().copied());
@@ -125,8 +134,12 @@ impl Invocation<'_> {
 
     /// Returns its standard output. The error contains a [`Failure`] if the command printed one.
     pub(crate) async fn run(self) -> anyhow::Result<String> {
+        self.run_within(CHANGE_MAX).await
+    }
+
+    pub(crate) async fn run_within(self, patience: Duration) -> anyhow::Result<String> {
         self.cli.journal.command(self.line());
-        self.output(CHANGE_MAX).await
+        self.output(patience).await
     }
 
     pub(crate) async fn kill_after(self, delay: Duration) -> anyhow::Result<()> {

@@ -2,7 +2,7 @@
 //!
 //! They are mounted in a mount namespace of the calling thread. Their loop devices vanish with it.
 use std::{
-    fs::{self, File},
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -42,7 +42,10 @@ impl Mounts {
         let root = home.join(disk.root(node));
         let image = root.with_extension("ext4");
         fs::create_dir_all(&root)?;
-        File::create(&image)?.set_len(DISK_BYTES)?;
+        // A new file, because a loop device may still hold the image of a replaced disk.
+        let empty = tempfile::NamedTempFile::new_in(&root)?;
+        empty.as_file().set_len(DISK_BYTES)?;
+        empty.persist(&image)?;
         output(Command::new("mkfs.ext4").args(["-q", "-m0", "-N20000", "-Elazy_journal_init"]).arg(&image))?;
         output(Command::new("mount").args(["-o", "loop,noinit_itable"]).arg(&image).arg(&root))?;
         self.0.push(root.clone());
@@ -56,15 +59,33 @@ impl Mounts {
         self.0.push(directory);
         Ok(())
     }
+
+    /// Unmounts a stopped node's file systems, and returns which it had.
+    pub(super) fn remove_all_of(&mut self, home: &Path, node: &Node) -> Vec<Disk> {
+        let mut disks = vec![Disk::Volumes, Disk::Buckets];
+        disks.retain(|disk| self.0.contains(&home.join(disk.root(node))));
+        for disk in &disks {
+            let own = [node.dir.join(disk.directory()), home.join(disk.root(node))];
+            self.0.retain(|path| !own.contains(path));
+            for path in &own {
+                unmount(path);
+            }
+        }
+        disks
+    }
 }
 
 impl Drop for Mounts {
     fn drop(&mut self) {
         for path in self.0.iter().rev() {
-            if let Err(error) = umount2(path, MntFlags::MNT_DETACH) {
-                eprintln!("cannot unmount {}: {error}", path.display());
-            }
+            unmount(path);
         }
+    }
+}
+
+fn unmount(path: &Path) {
+    if let Err(error) = umount2(path, MntFlags::MNT_DETACH) {
+        eprintln!("cannot unmount {}: {error}", path.display());
     }
 }
 

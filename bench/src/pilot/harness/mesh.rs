@@ -34,6 +34,7 @@ use crate::{
 };
 
 const START_MAX: Duration = Duration::from_mins(1);
+const STOP_MAX: Duration = Duration::from_mins(1);
 /// In a node's directory. The daemon reads its clock's offset from it, if `BOCAGE_CLOCK_FAULTS` names it.
 const CLOCK_FILE: &str = "clock.toml";
 
@@ -49,6 +50,8 @@ pub(crate) const PROCESSES: [Process; 3] = [Process::VolumeService, Process::Run
 
 pub(crate) struct Mesh {
     pub(crate) cli: Cli,
+    /// Those of the demo that are still members.
+    nodes: Vec<Node>,
     /// By operator. The demo's own record goes stale with the first restart.
     pids: BTreeMap<(String, Process), u32>,
     mounts: Mounts,
@@ -71,7 +74,9 @@ impl Mesh {
         let cli = Cli::new(&bocage.path().canonicalize()?, demo.home(), environment);
         cli.journal.command(format!("bocage demo --detach --bare --operators {nodes} --dir demo"));
         cli.set_entrances(demo.said.nodes.clone());
-        let mut mesh = Self { cli, pids: BTreeMap::new(), mounts: Mounts::default(), port_claims: Vec::new(), demo };
+        let nodes = demo.said.nodes.clone();
+        let mut mesh =
+            Self { cli, nodes, pids: BTreeMap::new(), mounts: Mounts::default(), port_claims: Vec::new(), demo };
         for node in &mesh.demo.said.nodes {
             mesh.port_claims.extend(claim_ports(node)?);
         }
@@ -83,7 +88,12 @@ impl Mesh {
     }
 
     pub(crate) fn nodes(&self) -> &[Node] {
-        &self.demo.said.nodes
+        &self.nodes
+    }
+
+    /// The node has left or was excluded, and its processes have ended.
+    pub(crate) fn forget(&mut self, node: &Node) {
+        self.nodes.retain(|other| other.operator != node.operator);
     }
 
     pub(crate) fn node(&self, operator: &str) -> anyhow::Result<Node> {
@@ -111,6 +121,42 @@ impl Mesh {
         PROCESSES.into_iter().rev().try_for_each(|process| self.signal(node, process, Signal::SIGKILL))
     }
 
+    /// Stops the node's processes in the order of the package's units, as a shutdown would.
+    pub(crate) async fn shut_down(&self, node: &Node) -> anyhow::Result<()> {
+        for process in [Process::Runner, Process::VolumeService, Process::Daemon] {
+            if self.pid(node, process).is_some() {
+                self.signal(node, process, Signal::SIGTERM)?;
+                self.await_end(node, process).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn await_end(&self, node: &Node, process: Process) -> anyhow::Result<()> {
+        let has_ended = async || {
+            ensure!(self.pid(node, process).is_none(), "the {process} of {} does not end", node.operator);
+            Ok(())
+        };
+        retry(STOP_MAX, has_ended).await
+    }
+
+    /// Erases all that a dead node had stored, and has `restore` make its directory again. Only the logs stay.
+    pub(crate) async fn replace_disk(
+        &mut self,
+        node: &Node,
+        restore: impl AsyncFnOnce(&Cli) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let disks = self.mounts.remove_all_of(self.demo.home(), node);
+        let old = tempfile::tempdir_in(self.demo.home())?.keep().join("disk");
+        self.cli.journal.command(format!("mv demo/{} {}", node.operator, old.display()));
+        fs::rename(&node.dir, &old)?;
+        restore(&self.cli).await?;
+        for log in Self::logs(node) {
+            fs::rename(old.join(log.strip_prefix(&node.dir)?), log)?;
+        }
+        disks.into_iter().try_for_each(|disk| self.mounts.add(self.demo.home(), node, disk))
+    }
+
     /// Starts those of a node's processes that have ended, as systemd would.
     pub(crate) async fn restart(&mut self, node: &Node) -> anyhow::Result<()> {
         for process in PROCESSES {
@@ -134,12 +180,7 @@ impl Mesh {
 
     /// Sends clients to the other nodes.
     pub(crate) fn close_entrance(&self, node: &Node) {
-        self.cli.set_entrances(self.nodes().iter().filter(|other| other.operator != node.operator).cloned().collect());
-    }
-
-    /// Lets clients use every node again.
-    pub(crate) fn open_entrances(&self) {
-        self.cli.set_entrances(self.nodes().to_vec());
+        self.cli.close_entrance(node);
     }
 
     pub(crate) fn logs(node: &Node) -> [PathBuf; 2] {
@@ -185,7 +226,7 @@ impl Mesh {
     }
 
     fn remove(&mut self) -> anyhow::Result<()> {
-        for node in self.nodes() {
+        for node in &self.demo.said.nodes {
             for pid in PROCESSES.into_iter().rev().filter_map(|process| self.pid(node, process)) {
                 // It fails only if the process has just ended.
                 let _ = kill(Pid::from_raw(pid.cast_signed()), Signal::SIGKILL);

@@ -18,6 +18,10 @@ mod restore_in_place;
 mod change_key;
 mod wrong_clock;
 mod target_fault;
+pub(super) mod pause;
+mod drain;
+mod new_disk;
+mod departure;
 pub(super) mod failure;
 mod interruption;
 
@@ -50,6 +54,11 @@ pub(super) const ALL: &[&dyn Operation] = &[
     &wrong_clock::WrongClock,
     &target_fault::TargetFault::Slow,
     &target_fault::TargetFault::Failing,
+    &pause::Pause,
+    &drain::Drain,
+    &new_disk::NewDisk,
+    &departure::Departure::Leave,
+    &departure::Departure::Exclude,
 ];
 
 #[async_trait(?Send)]

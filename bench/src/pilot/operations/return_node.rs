@@ -52,6 +52,6 @@ pub(super) async fn reopen(session: &Session<'_>, node: &Node) -> anyhow::Result
             Property::Availability.violation(message)
         })?;
     }
-    session.mesh.open_entrances();
+    session.cli().open_entrance(node);
     Ok(())
 }

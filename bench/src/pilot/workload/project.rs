@@ -37,6 +37,7 @@ pub(crate) struct Project {
     pub(crate) kind: Kind,
     pub(crate) number: usize,
     pub(crate) release: u64,
+    pub(crate) has_history: bool,
 }
 
 impl Project {
@@ -65,8 +66,9 @@ impl Project {
 
     fn database(&self, image: &str) -> String {
         let journal_mode = if self.number.is_multiple_of(2) { "wal" } else { "delete" };
+        let restore = if self.has_history { "restore.window = '1d'\n" } else { "" };
         format!(
-            "container = {{ image = '{image}', port = 8080 }}\n\
+            "{restore}container = {{ image = '{image}', port = 8080 }}\n\
              env = {{ RELEASE = '{}', JOURNAL_MODE = '{journal_mode}' }}\n\
              resources = {{ memory = '{DATABASE_MEMORY_MIB} MiB', cpu = '{DATABASE_CPU_MILLIS}m', disk = '128 MiB' }}\n\
              volumes.data = {{ path = '/data', size = '512 MiB' }}\n",
