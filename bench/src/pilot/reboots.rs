@@ -12,15 +12,17 @@ use super::{
     NODES,
     booking::{self, Offer},
     checks::{
-        availability::{self, Allowance, MOVE_MAX},
+        availability::{self, Allowance, MOVE_MAX, PAUSE_MAX},
         durability,
         history::Mark,
     },
     fire::{APP_MEMORY_MIB, MEMORY_BOOKED_PERCENT_MIN},
     harness::interrupts::until_interrupted,
+    model::App,
     operations::pause::{self, Copies},
     report::keep_logs,
     session::{Session, Setup},
+    settling::await_service,
     workload::project::Images,
 };
 use crate::{
@@ -30,6 +32,7 @@ use crate::{
 
 /// Beside the reboot itself: moving the instances away and back, and catching up.
 const TURN_OVERHEAD_MAX: Duration = Duration::from_mins(5);
+const RESTARTS: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct Options {
@@ -82,6 +85,7 @@ async fn reboot_all(session: &mut Session<'_>, down: Duration) -> anyhow::Result
     for name in session.model.apps.iter().map(|app| app.name().to_owned()).collect::<Vec<_>>() {
         session.allow(&name, Allowance::of(MOVE_MAX));
     }
+    let restart = time_restarts(session).await?;
     let (nodes, began) = (session.mesh.nodes().to_vec(), Instant::now());
     let patience = (down + TURN_OVERHEAD_MAX) * u32::try_from(nodes.len())?;
     let mut waiting = JoinSet::new();
@@ -103,22 +107,31 @@ async fn reboot_all(session: &mut Session<'_>, down: Duration) -> anyhow::Result
     }
     let window = began..Instant::now();
 
-    let longest_pause = |app: &super::model::App| app.writer.record().history.longest_pause(&window).as_secs_f64();
+    let longest_pause = |app: &App| app.writer.record().history.longest_pause(&window).as_secs_f64();
     let pauses: Vec<_> = session.model.apps.iter().map(longest_pause).collect();
+    let longest = pauses.iter().copied().fold(0.0, f64::max);
     let one = |value: f64| vec![value];
     Ok(vec![
         Figure::told("until all have resumed", "s", one((window.end - window.start).as_secs_f64())),
-        Figure::worst(
-            "longest pause of an app",
-            "s",
-            MOVE_MAX.as_secs_f64(),
-            one(pauses.iter().copied().fold(0.0, f64::max)),
-        ),
+        Figure::told("an app's own stop and start", "s", one(restart)),
+        Figure::worst("longest pause of an app", "s", PAUSE_MAX.as_secs_f64() + restart, one(longest)),
         Figure::told("median of the apps' longest pauses", "s", one(median(pauses.into_iter()))),
         Figure::worst("replicas copied whole", "", 0.0, one(count(copies.check(session).await?))),
         Figure::worst("histories lost", "", 0.0, one(count(history.check(session).await))),
         Figure::worst("acknowledged writes lost", "", 0.0, one(count(durability::count_lost_writes(session).await))),
     ])
+}
+
+/// The median pause, in seconds, of a few databases that restart on their own nodes.
+async fn time_restarts(session: &Session<'_>) -> anyhow::Result<f64> {
+    let mut pauses = Vec::new();
+    for app in session.model.apps.iter().take(RESTARTS) {
+        let began = Instant::now();
+        session.cli().tenant(app.tenant, &["restart", app.name()]).run().await?;
+        await_service(session).await;
+        pauses.push(app.writer.record().history.longest_pause(&(began..Instant::now())).as_secs_f64());
+    }
+    Ok(median(pauses.into_iter()))
 }
 
 impl Options {

@@ -19,6 +19,7 @@ use crate::{
 
 /// The wait for an app's voters to sign the previous billing hoster's last statement.
 const TRANSFER_MAX: Duration = Duration::from_secs(45);
+const FIND_A_HOSTER: &str = "ask another for an invite, and run `bocage login INVITE` and `bocage contract transfer`";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Contract {
@@ -60,6 +61,9 @@ async fn show(Owned { control, cell, .. }: &Owned) -> Result<(), Failure> {
         (None, _) => "It has no billing hoster: each operator invoices you.\n".into(),
     });
     warn(&full);
+    if contract.hoster_gone {
+        say::warning(format!("the billing hoster is leaving or was excluded: {FIND_A_HOSTER}"));
+    }
     Ok(())
 }
 
@@ -133,7 +137,7 @@ async fn transfer_all(at: &Invocation, app: Option<&str>) -> Result<(), Failure>
     };
     let (is_only, mut moved, mut failed) = (apps.len() == 1, Vec::new(), Vec::new());
     for (name, cell) in apps {
-        match transfer(&Owned { tenant: tenant.clone(), control: control.clone(), cell }, &sponsorship).await {
+        match transfer(&Owned { tenant: tenant.clone(), control: control.clone(), cell }, &sponsorship, &hoster).await {
             Ok(()) => moved.push(name),
             Err(failure) if is_only => return Err(failure),
             Err(failure) => {
@@ -150,7 +154,12 @@ async fn transfer_all(at: &Invocation, app: Option<&str>) -> Result<(), Failure>
     Err(Failure::explained(Exit::Partial, "incomplete", format!("{} did not move", say::counted(failed.len(), "app"))))
 }
 
-async fn transfer(app: &Owned, to: &Sponsorship) -> Result<(), Failure> {
+async fn transfer(app: &Owned, to: &Sponsorship, hoster: &str) -> Result<(), Failure> {
+    let FullStatus { status, contract, .. } = app.control.full_status(app.cell).await?;
+    if contract.hoster_gone && status.billing.billing_hoster.is_some_and(|gone| plain(&gone) == hoster) {
+        let what = format!("your newest login is with {hoster}, which is leaving or was excluded");
+        return Err(Failure::new(Exit::Conflict, "hoster-gone", what).next(FIND_A_HOSTER));
+    }
     terms::amend(app, |terms| terms.sponsorship = Some(to.clone())).await?;
     let began = Instant::now();
     while terms::read(app).await?.1.sponsorship.as_ref() != Some(to) {

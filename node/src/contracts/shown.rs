@@ -25,6 +25,9 @@ pub struct AppContract {
     pub refusals: Vec<SignedReason>,
     /// When a terminated app is deleted.
     pub deletion_ms: Option<u64>,
+    /// The billing hoster leaves the mesh, or was excluded.
+    #[serde(default)]
+    pub hoster_gone: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -64,6 +67,7 @@ impl AppContract {
             hold: account.hoster.zip(contract.hold).and_then(|(hoster, hold)| SignedReason::of(hoster.operator, &hold)),
             refusals: contract.refusals.into_values().filter_map(|(name, it)| SignedReason::of(name, &it)).collect(),
             deletion_ms: contract.deletion.map(|it| it.0),
+            hoster_gone: contract.orphaned.is_some(),
         }
     }
 }

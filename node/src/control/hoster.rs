@@ -104,7 +104,7 @@ async fn pause(hoster: Option<Managed>, known: Known) -> Said<Pause> {
     Ok(Json(for_operator(hoster, known)?.pause().await))
 }
 
-/// Pause this node, or with `null` resume. Repeat the order every few seconds until the node is paused.
+/// Pause this node, or with `null` resume. Repeat the order every second, and once more when the node is paused.
 #[utoipa::path(put, path = "/v1/node/pause", request_body = Option<NewPause>, responses((status = 204)))]
 async fn order_pause(hoster: Option<Managed>, known: Known, body: Bytes) -> Result<StatusCode, No> {
     let (hoster, order) = (for_operator(hoster, known)?, super::billing::json::<Option<NewPause>>(&body)?);

@@ -75,7 +75,7 @@ impl Pausing {
 }
 
 impl Hoster {
-    /// Must be repeated until the node is paused. `None` resumes.
+    /// Must be repeated, and once more when the node is paused. `None` resumes.
     pub(crate) fn order_pause(&self, absence: Option<Duration>) {
         let (pauser, progress) = &mut *lock(&self.pausing.state);
         match absence {
@@ -222,8 +222,8 @@ fn log_change(before: Progress, after: Progress) {
     match after {
         Progress::Running => tracing::info!("the node has resumed"),
         Progress::Waiting => tracing::info!("waiting for the turn to pause"),
-        Progress::Moving(left) => tracing::info!("moving {left} instances away for a pause"),
+        Progress::Moving(left) => tracing::info!(instances = left, "moving instances away for a pause"),
         Progress::Paused(left) => tracing::info!("the node is paused for {} s", left.as_secs()),
-        Progress::Resuming(left) => tracing::info!("resuming {left} apps after a pause"),
+        Progress::Resuming(left) => tracing::info!(apps = left, "resuming after a pause"),
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-const NOTICE: &str = "billing hoster is gone";
+const NOTICE: &str = "bocage contract transfer";
 const NOTICE_PATIENCE: Duration = Duration::from_mins(1);
 
 #[derive(Deserialize)]

@@ -1,7 +1,7 @@
 //! A billing hoster goes for good. Its customer is told, can export, and moves to another hoster.
 use std::fs;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use async_trait::async_trait;
 
 use super::{Operation, drain::DRAIN_MAX, failure, kill_node, pause};
@@ -10,7 +10,7 @@ use crate::{
     pilot::{
         booking,
         checks::payment,
-        harness::mesh::Process,
+        harness::{cli::Failure, mesh::Process},
         model::Model,
         session::Session,
         settling::{await_copies, await_service},
@@ -56,6 +56,8 @@ impl Operation for Departure {
         payment::check(session).await?;
         session.cli().tenant(tenant, &["export", &name, EXPORT]).run().await?;
         fs::remove_file(session.cli().home().join(EXPORT))?;
+        let stayed = session.cli().tenant(tenant, &["contract", "transfer", &name]).run().await;
+        ensure!(stayed.is_err_and(|error| Failure::has_code(&error, "hoster-gone")), "{name} moved to nobody");
         let successor = random.choose(session.mesh.nodes()).context("no operator is left")?;
         payment::become_customer(session, tenant, successor).await?;
         payment::check(session).await

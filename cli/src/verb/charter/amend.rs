@@ -15,7 +15,7 @@ use crate::{
     confirm::{self, Answer},
     failure::{Exit, Failure},
     invocation::Invocation,
-    roll::{Elector, ballot, names, read, stands},
+    roll::{Elector, ballot, id_of, names, read, stands},
     say,
 };
 
@@ -47,7 +47,7 @@ pub(crate) async fn offer_without(
     is_wanted: bool,
     at: &Invocation,
 ) -> Result<(), Failure> {
-    let question = format!("Type amend to propose a charter without the elector {}: ", say::printable(name));
+    let question = format!("Type amend to vote for a charter without the elector {}: ", say::printable(name));
     if !is_wanted && confirm::ask(&question, "amend")? != Answer::Yes {
         say::warning(format!(
             "{} remains an elector, and counts towards the ballots that a proposal needs. To change that: bocage \
@@ -97,10 +97,20 @@ impl Amend {
                 .next("specify a change; see: bocage charter amend --help"));
         }
         let version = next.version;
-        let motion = known.motion(&key, Matter::Amend(Box::new(next)));
-        let vote = ballot(&key, motion.hash(), true);
-        known.bring(vec![motion.envelope().clone(), vote.envelope().clone()]).await?;
-        let id = ContentHash(motion.hash()).to_string();
+        // A second proposal of the same charter would split the ballots.
+        let is_same =
+            |other: Charter| (other.version, seats(&other), other.values) == (version, seats(&next), next.values);
+        let mut open = known.roll.motions.iter().filter(|it| it.effective_ms.is_none() && it.objection.is_none());
+        let same = open.find(|it| it.charter.as_ref().is_some_and(|other| read(&other.document).is_ok_and(is_same)));
+        let id = if let Some(same) = same {
+            known.vote(&id_of(&same.id)?, &key, true).await?;
+            same.id.clone()
+        } else {
+            let motion = known.motion(&key, Matter::Amend(Box::new(next)));
+            let vote = ballot(&key, motion.hash(), true);
+            known.bring(vec![motion.envelope().clone(), vote.envelope().clone()]).await?;
+            ContentHash(motion.hash()).to_string()
+        };
         let after = self.elector.known(at).await?;
         let motion = after.find_motion(&id)?;
         let silent = names(&motion.silent);

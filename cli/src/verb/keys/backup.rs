@@ -50,7 +50,7 @@ impl Backup {
             kit::refresh(at, &Tenant::of(path.clone(), key.clone()), &mut kit).await;
             bytes = kit::append_to_key_file(&bytes, &kit);
         }
-        write_new(&to, &encrypt(passphrase, &bytes)?)?;
+        write_new(&to, &encrypt(passphrase, &bytes)?, USE_TO)?;
         let said = json!({ "key": path, "backup": to, "serial": key.successions.len() });
         at.say.done(
             &said,
@@ -72,15 +72,17 @@ pub(crate) fn encrypt(passphrase: age::secrecy::SecretString, bytes: &[u8]) -> R
         .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the backup: {error}")))
 }
 
+pub(super) const USE_TO: &str = "choose another file with --to";
+
 /// For its owner's eyes only, and never over another file.
-pub(crate) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_new(path: &Path, bytes: &[u8], advice: &str) -> Result<(), Failure> {
     let failed = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => Failure::new(
             Exit::Conflict,
             "exists",
             format!("{} already exists and will not be overwritten", path.display()),
         )
-        .next("choose another file with --to"),
+        .next(advice),
         _ => Failure::io(path.display(), &error),
     };
     bocage_node::durable::create_private(path, bytes).map_err(failed)

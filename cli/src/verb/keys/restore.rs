@@ -38,7 +38,7 @@ impl Restore {
         }
         let bytes = decrypt(&self.backup, &sealed, &self.passphrase)?;
         bocage_node::durable::create_parents(&to).map_err(|error| Failure::io(to.display(), &error))?;
-        write_new(&to, kit::key_file_only(&bytes))?;
+        write_new(&to, kit::key_file_only(&bytes), super::backup::USE_TO)?;
         let key = load(&to)?;
         if let Ok(kit) = Kit::parse(&bytes) {
             kit::restore_retired_keys(&kit, &to)?;

@@ -59,7 +59,11 @@ impl Backup {
         let (path, flag) = (self.folder.path()?, self.folder.flag());
         Settings::read(&path).map_err(|error| refused(&error, &flag))?;
         let archive = pack(&path).map_err(|error| Failure::io(format!("cannot read {}", path.display()), &error))?;
-        write_new(&self.file, &encrypt(self.passphrase.new_one()?, &archive)?)?;
+        write_new(
+            &self.file,
+            &encrypt(self.passphrase.new_one()?, &archive)?,
+            "name another file, such as one with the date",
+        )?;
         let has_operator_key = matches!(NodeFolder::operator(&path), Ok(Some(_)));
         if !has_operator_key {
             say::warning("the operator key is not in the node's directory. Back it up too: bocage keys backup FILE");

@@ -52,8 +52,9 @@ impl Pause {
             return check(&control, at).await;
         }
         if self.undo {
+            let was_running = read(&control).await?.state == "running";
             let state = resume(&control, at).await?;
-            at.say.done(&state, "The node has resumed.");
+            at.say.done(&state, if was_running { "The node was not paused." } else { "The node has resumed." });
             return Ok(());
         }
         let state = pause(&control, at, self.absence.0, self.wait.map(|wait| wait.0)).await?;
@@ -71,16 +72,21 @@ pub(crate) async fn pause(
 ) -> Result<State, Failure> {
     if !(PAUSE_MIN..=PAUSE_MAX).contains(&absence) {
         let what = format!("--for must be from {} to {}", say::duration(PAUSE_MIN), say::duration(PAUSE_MAX));
-        return Err(Failure::new(Exit::Usage, "pause", what).next("for a longer stop, run: bocage node drain"));
+        let advice = if absence < PAUSE_MIN { "use --for 15m" } else { "for a longer stop, run: bocage node drain" };
+        return Err(Failure::new(Exit::Usage, "pause", what).next(advice));
     }
     warn_of_unprotected(&read(control).await?);
     let order = Some(NewPause::new(absence));
-    let (began, mut told) = (Instant::now(), String::new());
+    let (began, mut told, mut was_paused) = (Instant::now(), String::new(), false);
     loop {
         control.put_json(PATH, &order).await?;
         let state = read(control).await?;
-        if state.state == "paused" && state.may_stop {
-            return Ok(state);
+        let is_paused = state.state == "paused" && state.may_stop;
+        // Only an order that reaches a paused node outlasts this command.
+        match (std::mem::replace(&mut was_paused, is_paused), is_paused) {
+            (true, true) => return Ok(state),
+            (false, true) => continue,
+            (_, false) => {}
         }
         if let Some(wait) = wait.filter(|wait| began.elapsed() >= *wait) {
             let what = format!("the node is not paused after {}: {}", say::duration(wait), progress(&state));
@@ -161,6 +167,7 @@ fn verdict(state: &State) -> String {
 fn progress(state: &State) -> String {
     match state.state.as_str() {
         "moving" if state.remaining > 0 => format!("moving {} away", say::counted(state.remaining, "instance")),
+        "resuming" if state.remaining == 0 => "resuming".into(),
         "resuming" => format!("catching up and moving instances back, for {}", say::counted(state.remaining, "app")),
         _ if state.obstacles.is_empty() => "claiming the turn to pause".into(),
         _ => format!("waiting: {}", state.obstacles.iter().map(remark).collect::<Vec<_>>().join("; ")),

@@ -150,12 +150,11 @@ fn left(path: &Path) -> Option<Failure> {
         },
     );
     let what = format!("cannot start: this node left its mesh {when}");
-    Some(
-        Failure::new(Exit::Conflict, "left", what).next(format!(
-            "to rejoin, run `rm {}`, start the node, then run `bocage node drain --undo`",
-            file.display()
-        )),
-    )
+    Some(Failure::new(Exit::Conflict, "left", what).next(format!(
+        "to invoice or settle, run `rm {}` and start the node, which stays drained. To rejoin, then run `bocage \
+             node drain --undo`",
+        file.display()
+    )))
 }
 
 /// What a node runs on. Huge pages would double what it holds of memory while it rests; simulations, which are busy with all of

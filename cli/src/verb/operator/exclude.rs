@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
-    roll::{Elector, ballot, id_of, is_void, names, stands},
+    roll::{Elector, ballot, id_of, names, stands},
     verb::charter::amend::offer_without,
 };
 
@@ -18,7 +18,7 @@ pub(crate) struct Exclude {
     /// Reason shown to other electors (at most 256 bytes)
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// If the operator is an elector, also propose a charter without it
+    /// If the operator is an elector, also propose or support a charter without it
     #[arg(long)]
     amend: bool,
     #[command(flatten)]
@@ -31,7 +31,13 @@ impl Exclude {
         let key = self.elector.elector_key(&known)?;
         let operator = known.find_operator(&self.who)?;
         if operator.excluded_ms.is_some() {
-            return Err(Failure::new(Exit::Conflict, "excluded", format!("{} is already excluded", self.who)));
+            let failure = Failure::new(Exit::Conflict, "excluded", format!("{} is already excluded", self.who));
+            let is_elector = operator.elector && known.roll.coming.is_none();
+            return Err(if is_elector {
+                failure.next("to end its vote too, run: bocage charter amend")
+            } else {
+                failure
+            });
         }
         let moved = known.roll.motions.iter().find(|motion| {
             let about = motion.about.as_ref().map(|about| &about.operator_id);
@@ -61,9 +67,7 @@ impl Exclude {
             &json!({ "motion": id, "yes": motion.yes.len(), "needed": motion.needed, "effective_ms": motion.effective_ms }),
             format!("Exclude {}: {}.{more}", self.who, stands(motion, wall().0)),
         );
-        let is_proposed = after.roll.coming.is_some()
-            || after.roll.motions.iter().any(|it| it.matter == "amend" && it.effective_ms.is_none() && !is_void(it));
-        if operator.elector && !is_proposed {
+        if operator.elector && after.roll.coming.is_none() {
             offer_without(self.elector, (&operator.operator_id, &operator.name), self.amend, at).await?;
         }
         Ok(())

@@ -153,8 +153,9 @@ impl<'a> View<'a> {
         summary.extend(self.room_notes());
         summary.extend(self.data_notes());
         summary.extend(self.integrity_note());
-        if self.contract.orphaned.is_some() && self.app.removed.is_none() {
-            summary = format!("{summary} Its billing hoster is gone. {FIND_A_HOSTER}");
+        if let Some(orphaned) = self.contract.orphaned.filter(|_| self.app.removed.is_none()) {
+            let fate = if orphaned.is_excluded { "was excluded" } else { "is leaving or has left" };
+            summary = format!("{summary} Its billing hoster {fate}. {FIND_A_HOSTER}");
         }
         if matches!(state, "degraded" | "down")
             && self.contract.pending(&self.app.policy, crate::settings::wall()).next().is_some()

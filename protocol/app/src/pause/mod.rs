@@ -25,8 +25,8 @@ use self::{
     requests::Requests,
 };
 
-/// An order that is not repeated for this long is dropped, unless the node is paused. Its command was interrupted.
-const ORDER_MAX: Duration = Duration::from_secs(30);
+/// An order that is not repeated for this long is dropped, unless it is confirmed. Its command was interrupted.
+const ORDER_MAX: Duration = Duration::from_secs(10);
 /// Instances that move at the same time. More would wait for each other to start.
 const MOVES_AT_ONCE: usize = 3;
 /// The wait for one instance to move.
@@ -73,6 +73,8 @@ enum Phase {
 struct Order {
     absence: Duration,
     repeated: Instant,
+    /// It was repeated while the node was paused, so its command has seen that.
+    is_confirmed: bool,
 }
 
 #[derive(Debug)]
@@ -105,11 +107,12 @@ impl Pauser {
         }
     }
 
-    /// Asks for a pause, and must be repeated until the node is paused. Afterwards it can only lengthen the pause.
+    /// Asks for a pause, and must be repeated until it has been given to a paused node. It can then only lengthen it.
     pub fn order(&mut self, now: Instant, absence: Duration) {
         let absence = absence.min(PAUSE_MAX);
-        self.order = Some(Order { absence, repeated: now });
-        if matches!(self.phase, Phase::Paused { until } if until < now + absence) {
+        let is_confirmed = matches!(self.phase, Phase::Paused { .. });
+        self.order = Some(Order { absence, repeated: now, is_confirmed });
+        if matches!(self.phase, Phase::Paused { until } if until + ORDER_MAX < now + absence) {
             self.phase = Phase::Paused { until: now + absence };
             self.requests.forget();
         }
@@ -134,7 +137,7 @@ impl Pauser {
         }
         let phase = self.phase;
         self.order.take_if(|order| match phase {
-            Phase::Paused { until } => now >= until,
+            Phase::Paused { until } if order.is_confirmed => now >= until,
             _ => now > order.repeated + ORDER_MAX,
         });
         if self.order.is_none() && phase != Phase::Resuming {

@@ -76,10 +76,11 @@ impl Mesh {
         if self.asking.contains(&host) {
             pauser.order(now.instant, ABSENCE);
         }
+        let is_confirmed = matches!(self.progress[host], Progress::Paused(_));
+        self.asking.retain(|other| *other != host || !is_confirmed);
         let hosted: Vec<_> = apps.iter().map(|app| Hosted { app, is_current: self.is_current }).collect();
         let (progress, requests) = pauser.step(now, &hosted, &|node| self.is_up(node));
         (self.pausers[host], self.progress[host]) = (pauser, progress);
-        self.asking.retain(|other| *other != host || !matches!(progress, Progress::Paused(_)));
         for (cell, request) in requests {
             let state = self.cells.iter_mut().find(|state| state.cell() == cell).unwrap();
             let report = Signed::seal(&self.hosts[host].keys, &HostReport { cell, line: 1, action: request.action() });
@@ -151,6 +152,15 @@ fn an_interrupted_command_and_an_unused_pause_end_by_themselves() {
     assert_eq!(mesh.run(ORDER_MAX.as_secs() + 3).stages(2), [None]);
     assert_eq!(mesh.paused(), [1]);
     assert_eq!(mesh.run(ABSENCE.as_secs()).stages(1), [None]);
+}
+
+#[test]
+fn a_pause_ends_if_its_command_was_interrupted_just_before() {
+    let mut mesh = Mesh::new(&[&[1, 2]]);
+    mesh.asking = vec![1];
+    mesh.run(1).asking.clear();
+    assert_eq!(mesh.run(ORDER_MAX.as_secs() - 1).paused(), [1]);
+    assert_eq!((mesh.run(4).paused(), mesh.stages(1)), (vec![], vec![None]));
 }
 
 #[test]
