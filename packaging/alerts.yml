@@ -12,6 +12,11 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations: { summary: "The node cannot serve. /readyz gives the reason." }
+      - alert: BocageAppsDown
+        expr: bocage_apps_down > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "An app on this node is down for lack of nodes or room. Run bocage doctor." }
       - alert: BocageHttpErrors
         expr: >
           sum without (class) (rate(bocage_http_requests_total{class="5xx"}[5m]))
@@ -43,6 +48,28 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations: { summary: "Under 10% of the disk is free. The node exits when it is full." }
+      - alert: BocageRunnerDiskNearlyFull
+        expr: bocage_runner_disk_free_bytes / bocage_runner_disk_size_bytes < 0.1
+        for: 10m
+        labels: { severity: critical }
+        annotations: { summary: "Under 10% of the runner's disk is free. Volumes refuse writes when it is full." }
+      - alert: BocageOfferBelowUse
+        expr: >
+          bocage_offer_memory_bytes{state="reserved"} > ignoring (state) bocage_offer_memory_bytes{state="offered"}
+          or bocage_offer_disk_bytes{state="reserved"} > ignoring (state) bocage_offer_disk_bytes{state="offered"}
+        for: 30m
+        labels: { severity: warning }
+        annotations: { summary: "Apps reserve more than the node offers. Run bocage offer set." }
+      - alert: BocageDrainForgotten
+        expr: bocage_draining == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations: { summary: "The node is still draining. Run bocage node drain --undo." }
+      - alert: BocagePauseStuck
+        expr: bocage_paused == 1
+        for: 3h
+        labels: { severity: warning }
+        annotations: { summary: "The node's pause does not end. Run bocage node pause --check." }
       - alert: BocageDiskSlow
         expr: histogram_quantile(0.99, rate(bocage_disk_sync_duration_seconds_bucket[5m])) > 0.5
         for: 15m

@@ -1,28 +1,8 @@
 # Runs in the VM, once per boot: an operator follows the installed guides, and a volume survives what they do.
 # shellcheck shell=bash
-set -Eeuo pipefail
-trap 'echo "FAILED at line $LINENO: $BASH_COMMAND"; journalctl -u "bocage*" -n 30 -o cat --no-pager' ERR
-node=/var/lib/bocage/node
+# shellcheck source=cli/tests/package/helpers.sh
+source helpers.sh
 key=$node/keys/operator.key
-
-# follow PAGE HEADING [SED_SCRIPT]: runs a section's commands as an ordinary user. The script fills in placeholders.
-follow() {
-    local commands
-    commands=$(awk -v heading="$2" '/^```/ { code = /^```sh/; next }
-        !code && sub(/^#+ /, "") { inside = $0 == heading } inside && code' "/usr/share/doc/bocage/$1.md" |
-        sed "${3:-}")
-    echo "--- $1: $2 ($SECONDS s)"
-    [[ -n $commands ]]
-    sudo -u ada bash -exc "cd; $commands"
-}
-
-eventually() {
-    local deadline=$((SECONDS + 300))
-    until "$@" &>/dev/null; do
-        ((SECONDS < deadline)) || { "$@"; return; }
-        sleep 3
-    done
-}
 
 tenant() { bocage --node 127.0.0.1:4080 "$@"; }
 app() { curl -fsSm 60 -H "Host: $(<host)" "http://127.0.0.1:8080/$1" "${@:2}"; }
@@ -40,8 +20,7 @@ volume_has() {
 
 install_node() {
     [[ $(stat -fc %T /sys/fs/cgroup) == cgroup2fs ]]
-    useradd --create-home ada
-    echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada
+    add_operator
     ln package.deb ~ada/bocage_1.deb
     follow join 'Create a mesh' 's/node.example.org/203.0.113.15/
         s/--cpu 2/--cpu 1/; s/20GiB/8GiB --containers --recovery 3 --threshold 2/'
