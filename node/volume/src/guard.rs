@@ -37,10 +37,9 @@ pub struct Guard {
     pub has_left: bool,
     #[cbor(n(6), with = "minicbor::bytes")]
     pub(crate) tenant: Option<[u8; 32]>,
-    /// A member has paused, and will need the log.
-    #[cbor(n(7), default)]
-    #[serde(default)]
-    pub(crate) has_paused_member: bool,
+    /// A member has paused, and will need the log. `None` stands for false, and is not stored.
+    #[n(7)]
+    pub(crate) has_paused_member: Option<bool>,
 }
 
 impl Guard {
@@ -57,7 +56,7 @@ impl Guard {
             holders: Vec::new(),
             has_left: false,
             tenant: None,
-            has_paused_member: false,
+            has_paused_member: None,
         }
     }
 

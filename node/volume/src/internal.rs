@@ -10,7 +10,7 @@ pub fn set_tenant(guard: &mut Guard, tenant: [u8; 32]) {
 
 /// While a member has paused, the log may use all of the group's room, so that the member needs no new copy.
 pub fn set_paused_member(guard: &mut Guard, has_paused_member: bool) {
-    guard.has_paused_member = has_paused_member;
+    guard.has_paused_member = has_paused_member.then_some(true);
 }
 
 /// Whether a new replica has yet to get the history from before it joined.

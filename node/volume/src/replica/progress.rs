@@ -144,7 +144,7 @@ impl<D: Disk> Replica<D> {
     }
 
     pub(crate) fn has_paused_member(&self) -> bool {
-        self.me.guard.as_ref().is_some_and(|guard| guard.has_paused_member)
+        self.me.guard.as_ref().is_some_and(|guard| guard.has_paused_member == Some(true))
     }
 
     pub(crate) fn is_any_copying(&self) -> bool {
