@@ -43,7 +43,7 @@ impl State {
             (Observations::KEY, _) => self.take_observation(new.by, read(&new.value)?)?,
             (Data::KEY, _) if self.rules >= RULES_OF_DATA => self.take_data_report(new.by, read(&new.value)?)?,
             (Contract::KEY, _) if self.rules >= RULES_OF_CONTRACTS => {
-                self.update_contract(new.by, read(&new.value)?)?
+                self.update_contract(new.by, read(&new.value)?)?;
             }
             (Shards::KEY, _) if self.keeps_shards() => self.take_shard_report(new.by, read(&new.value)?)?,
             (Appointment::KEY, _) if self.keeps_shards() => self.appoint(new.by, &read(&new.value)?)?,
