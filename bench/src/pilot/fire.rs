@@ -19,7 +19,7 @@ use super::{
     },
     harness::interrupts::until_interrupted,
     operations::{kill_node, return_node},
-    report::keep_logs,
+    report::report_violations,
     session::{Session, Setup},
     settling::{await_copies, await_service},
     workload::project::{DATABASE_CPU_MILLIS, DATABASE_MEMORY_MIB, Images},
@@ -88,13 +88,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options) -> anyhow::Resul
             let violations = burn(&mut session, victim, &mut results).await;
             results.databases.push(count(session.model.apps.len()));
             results.violations.push(count(violations.len()));
-            if !violations.is_empty() {
-                for violation in &violations {
-                    eprintln!("{violation}");
-                }
-                let logs = keep_logs(&session, options.logs.as_deref(), "booked-fire", &violations).await?;
-                eprintln!("Logs: {}", logs.display());
-            }
+            report_violations(&session, options.logs.as_deref(), "booked-fire", &violations).await?;
         }
         figures(options, results)
     })

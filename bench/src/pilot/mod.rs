@@ -181,7 +181,7 @@ async fn book(session: &mut Session<'_>) -> anyhow::Result<()> {
 impl Options {
     fn needs_backups(&self) -> bool {
         match self.plant {
-            Some(plant) => plant == Plant::LocalPrune,
+            Some(plant) => plant.needs_backups(),
             None => operations::chosen(&self.operations).any(operations::Operation::needs_backups),
         }
     }

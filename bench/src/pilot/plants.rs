@@ -10,7 +10,11 @@ use tokio::time::sleep;
 
 use super::{
     backups,
-    checks::availability::{Allowance, RESTART_MAX},
+    checks::{
+        availability::{Allowance, RESTART_MAX},
+        history::Mark,
+        payment,
+    },
     operations::{failure, kill_node},
     session::Session,
     settling::await_service,
@@ -30,9 +34,17 @@ pub(super) enum Plant {
     MissingReserve,
     /// Delete from the backup target what a prune by a clock that is 40 days ahead would
     LocalPrune,
+    /// Switch a database's backups off, and with them its point-in-time history
+    LostHistory,
+    /// Kill a billing hoster, and take it for excluded although nobody has voted
+    UnpaidApp,
 }
 
 impl Plant {
+    pub(super) fn needs_backups(self) -> bool {
+        matches!(self, Self::LocalPrune | Self::LostHistory)
+    }
+
     pub(super) async fn run(self, session: &mut Session<'_>) -> anyhow::Result<()> {
         let name = session.model.of_kind(Kind::Sqlite).next().context("no database runs")?.name().to_owned();
         match self {
@@ -40,6 +52,8 @@ impl Plant {
             Self::FalseHealthy => remove_handler(session, &name).await,
             Self::MissingReserve => kill_without_room(session, &name).await,
             Self::LocalPrune => prune_early(session, &name).await,
+            Self::LostHistory => erase_history(session, &name).await,
+            Self::UnpaidApp => lose_hoster(session, &name).await,
         }
     }
 }
@@ -83,6 +97,24 @@ async fn prune_early(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
         bucket.request(&vault.address, Method::DELETE, &object, Bytes::new()).await?;
     }
     Ok(())
+}
+
+async fn erase_history(session: &mut Session<'_>, name: &str) -> anyhow::Result<()> {
+    let history = Mark::set(session).await?;
+    session.cli().tenant(session.model.app(name)?.tenant, &["backups", "unset", name]).run().await?;
+    sleep(PLANT_DELAY).await;
+    history.check(session).await;
+    Ok(())
+}
+
+async fn lose_hoster(session: &mut Session<'_>, name: &str) -> anyhow::Result<()> {
+    let hoster = failure::host_of(session, name).await?;
+    payment::become_customer(session, session.model.app(name)?.tenant, &hoster).await?;
+    kill_node::expect(session, &hoster).await?;
+    kill_node::kill(session, hoster.clone())?;
+    await_service(session).await;
+    session.mesh.forget(&hoster);
+    payment::check(session).await
 }
 
 impl fmt::Display for Plant {

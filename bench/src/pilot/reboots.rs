@@ -20,7 +20,7 @@ use super::{
     harness::interrupts::until_interrupted,
     model::App,
     operations::pause::{self, Copies},
-    report::keep_logs,
+    report::report_violations,
     session::{Session, Setup},
     settling::await_service,
     workload::project::Images,
@@ -65,15 +65,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options) -> anyhow::Resul
         };
         violations.extend(session.step("Reboot every node", reboot).await.err().unwrap_or_default());
         figures.push(Figure::worst("violations of the pilot's checks", "", 0.0, vec![count(violations.len())]));
-        if !violations.is_empty() {
-            for violation in &violations {
-                eprintln!("{violation}");
-            }
-            eprintln!(
-                "Logs: {}",
-                keep_logs(&session, options.logs.as_deref(), "reboots", &violations).await?.display()
-            );
-        }
+        report_violations(&session, options.logs.as_deref(), "reboots", &violations).await?;
         Ok(figures)
     })
     .await

@@ -38,6 +38,22 @@ impl fmt::Display for Report {
     }
 }
 
+/// Prints a benchmark's violations, if it has any, and where its logs are kept.
+pub(super) async fn report_violations(
+    session: &Session<'_>,
+    parent: Option<&Path>,
+    name: &str,
+    violations: &[Violation],
+) -> anyhow::Result<()> {
+    for violation in violations {
+        eprintln!("{violation}");
+    }
+    if !violations.is_empty() {
+        eprintln!("Logs: {}", keep_logs(session, parent, name, violations).await?.display());
+    }
+    Ok(())
+}
+
 /// Saves the steps, the nodes' logs and what the mesh reports about each app in a new directory, and returns that.
 pub(super) async fn keep_logs(
     session: &Session<'_>,

@@ -155,8 +155,9 @@ async fn transfer_all(at: &Invocation, app: Option<&str>) -> Result<(), Failure>
 }
 
 async fn transfer(app: &Owned, to: &Sponsorship, hoster: &str) -> Result<(), Failure> {
-    let FullStatus { status, contract, .. } = app.control.full_status(app.cell).await?;
-    if contract.hoster_gone && status.billing.billing_hoster.is_some_and(|gone| plain(&gone) == hoster) {
+    let contract = app.control.full_status(app.cell).await?.contract;
+    let next = to.certificate.open().ok().map(|certificate| certificate.operator_id());
+    if contract.hoster_gone && contract.hoster_id == next {
         let what = format!("your newest login is with {hoster}, which is leaving or was excluded");
         return Err(Failure::new(Exit::Conflict, "hoster-gone", what).next(FIND_A_HOSTER));
     }

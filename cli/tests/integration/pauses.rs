@@ -25,6 +25,10 @@ fn a_second_hoster_waits_until_the_paused_node_is_back_with_its_vote() {
 
     pause(first, &["--for", "2h"]).failed(2, &["--for must be from", "node drain"]);
     assert!(pause(first, &["--for", "5m"]).err.contains("is paused, and may stop now"));
+    for view in ["status", "apps"] {
+        let shown = demo.person.types(&["node", view, "--dir", first["dir"].as_str().unwrap()]).out;
+        assert!(shown.contains("paused until"), "{shown}");
+    }
     kill(first);
     let refused = pause(second, &["--check"]);
     assert_eq!(refused.code, 7, "{}", refused.err);

@@ -158,9 +158,13 @@ pub fn vat_id(text: &str) -> Result<String, String> {
 
 /// Parses a percentage into hundredths of a percent.
 pub(crate) fn basis_points<T: FromStr>(text: &str) -> Option<T> {
-    let number = text.trim().trim_end_matches('%').trim_end();
+    scaled(text.trim().trim_end_matches('%').trim_end(), 2)
+}
+
+/// A number with at most `decimals` after its point or comma, in units of the last.
+pub(crate) fn scaled<T: FromStr>(number: &str, decimals: usize) -> Option<T> {
     let (whole, fraction) = number.split_once(['.', ',']).unwrap_or((number, ""));
-    format!("{whole}{fraction:0<2}").parse().ok().filter(|_| !whole.is_empty() && fraction.len() <= 2)
+    format!("{whole}{fraction:0<decimals$}").parse().ok().filter(|_| !whole.is_empty() && fraction.len() <= decimals)
 }
 
 /// Parses a Peppol participant ID into `SCHEME:VALUE`.

@@ -28,6 +28,10 @@ pub struct AppContract {
     /// The billing hoster leaves the mesh, or was excluded.
     #[serde(default)]
     pub hoster_gone: bool,
+    /// The billing hoster's operator id.
+    #[serde(default)]
+    #[schema(value_type = Option<String>)]
+    pub hoster_id: Option<OperatorId>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -63,6 +67,7 @@ impl AppContract {
         clauses.trial = contract.trial;
         Self {
             notice_ms: account.hoster.as_ref().map(|it| it.notice_ms),
+            hoster_id: account.hoster.as_ref().map(|hoster| hoster.operator_id),
             clauses,
             hold: account.hoster.zip(contract.hold).and_then(|(hoster, hold)| SignedReason::of(hoster.operator, &hold)),
             refusals: contract.refusals.into_values().filter_map(|(name, it)| SignedReason::of(name, &it)).collect(),

@@ -318,7 +318,8 @@ fn findings(status: &NodeStatus, reach: &ReachShown, around: &Around) -> Vec<Fin
         find(
             true,
             "no peer is connected".into(),
-            "allow outbound UDP and TCP, and list a running member in mesh.bootstrap",
+            "allow outbound UDP and TCP, and list a running member in mesh.bootstrap. If another operator's log says \
+             that it has rejected this node, it also says why",
         );
     }
     if let Some(addresses) = &status.keys.double {

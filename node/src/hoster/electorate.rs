@@ -1,8 +1,9 @@
-//! Warns while the remaining electors can still amend the charter. Once too few are left, nothing can be decided.
+//! Warns while the remaining electors can still amend the charter, and of a proposal to exclude this node's operator.
 
 use std::collections::BTreeSet;
 
 use bocage_protocol::{
+    charter::{CaseShown, Matter},
     command::{Command, Reply},
     id::OperatorId,
 };
@@ -18,6 +19,21 @@ struct Elector {
 }
 
 impl Hoster {
+    /// Peers disconnect an operator when the deciding ballot reaches them, so its own nodes may never receive that one.
+    pub(super) async fn exclusion_finding(&self, has_peers: bool) -> Option<Finding> {
+        let roll = self.roll().await.ok()?;
+        let own = roll.members.iter().find(|member| member.operator.operator() == self.host.operator)?;
+        let against = |case: &CaseShown| match &case.motion.matter {
+            Matter::Exclude { operator, reason } if *operator == self.host.operator => {
+                let is_current = case.motion.made >= own.since;
+                is_current.then(|| (case.yes.len(), case.needed, plain(reason)))
+            }
+            _ => None,
+        };
+        let (ballots, needed, reason) = roll.cases.iter().filter_map(against).max()?;
+        Some(judge_exclusion(ballots, needed, &reason, has_peers))
+    }
+
     pub(super) async fn electorate_finding(&self) -> Option<Finding> {
         let (roll, Ok(Reply::Shares(mesh))) = (self.roll().await.ok()?, self.ask(Command::Shares).await) else {
             return None;
@@ -36,6 +52,20 @@ impl Hoster {
         };
         judge(&charter.electorate.iter().filter_map(elector).collect::<Vec<_>>(), charter.needed())
     }
+}
+
+fn judge_exclusion(ballots: usize, needed: usize, reason: &str, has_peers: bool) -> Finding {
+    let why = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
+    let settle = "ask an elector, and invoice your customers for the time until now: bocage invoice";
+    if ballots >= needed {
+        return (true, format!("the electors have excluded this node's operator{why}"), settle);
+    }
+    let what =
+        format!("a proposal to exclude this node's operator{why} has {ballots} of the {needed} ballots it needs");
+    if has_peers {
+        return (false, what, "talk to the electors: bocage charter show");
+    }
+    (true, format!("{what}. It has probably passed since, because no peer stays connected"), settle)
 }
 
 fn judge(electors: &[Elector], needed: usize) -> Option<Finding> {
@@ -57,6 +87,16 @@ fn judge(electors: &[Elector], needed: usize) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_exclusion_is_a_problem_once_it_has_passed_or_the_peers_are_gone() {
+        let cases =
+            [(1, true, false, "has 1 of the 2"), (1, false, true, "probably passed"), (2, true, true, "have excluded")];
+        for (ballots, has_peers, is_problem, words) in cases {
+            let (found, what, _) = judge_exclusion(ballots, 2, "unpaid", has_peers);
+            assert!(found == is_problem && what.contains(words) && what.contains("(unpaid)"), "{what}");
+        }
+    }
 
     #[test]
     fn the_warning_comes_before_the_quorum_is_lost() {

@@ -27,6 +27,7 @@ impl Hoster {
         if let Ok(status) = status {
             found.extend(status.offer.iter().flat_map(|(terms, used)| oversold(&terms.total, used)));
             found.extend(forgotten_drain(&status));
+            found.extend(self.exclusion_finding(!status.peers.is_empty()).await);
         }
         found.extend(disk.and_then(|(size, free)| low_disk(size, free)));
         found.extend(self.electorate_finding().await);

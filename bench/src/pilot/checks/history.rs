@@ -27,15 +27,17 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
+    /// Fails if a database that should have a history has none.
     pub(crate) async fn set(session: &Session<'_>) -> anyhow::Result<Self> {
-        let mut mark = Self { time_ms: now_ms(), apps: Vec::new() };
+        let mut apps = Vec::new();
         for app in session.model.databases().filter(|app| app.project.has_history || app.backups.is_some()) {
-            if since_ms(session, app).await?.is_some_and(|since_ms| since_ms <= mark.time_ms) {
-                mark.apps.push(app.name().to_owned());
-            }
+            let has_history = async || since_ms(session, app).await?.context("it has no point-in-time history");
+            let found = retry(FETCH_PATIENCE, has_history).await;
+            found.map_err(|error| Property::Recall.violation(format!("{}: {error:#}", app.name())))?;
+            apps.push(app.name().to_owned());
         }
-        session.cli().journal.comment(format!("{} databases have a history", mark.apps.len()));
-        Ok(mark)
+        session.cli().journal.comment(format!("{} databases have a history", apps.len()));
+        Ok(Self { time_ms: now_ms(), apps })
     }
 
     /// Adds a violation for each app that has lost the moment, and returns their number.

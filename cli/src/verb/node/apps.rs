@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, fmt::Write as _};
 use bocage_node::hoster::HostedApp;
 use clap::Args;
 
-use super::hosted::{Hosted, cores};
+use super::{
+    hosted::{Hosted, cores},
+    pause,
+};
 use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
 
 #[derive(Debug, Args)]
@@ -27,7 +30,8 @@ impl Apps {
             at.say.result(&hosted.deleted, |apps| say::table(headers, apps.iter().map(deleted_row)));
             return Ok(());
         }
-        at.say.result(&hosted.apps, |_| shown(&hosted));
+        let pause = pause::notice(&hosted.control).await;
+        at.say.result(&hosted.apps, |_| shown(&hosted) + &pause);
         Ok(())
     }
 }

@@ -25,7 +25,7 @@ const APPS: &str = "/v1/node/apps";
 const CONDITIONS: &str = "/v1/node/conditions";
 
 pub(super) struct Hosted {
-    control: Control,
+    pub(super) control: Control,
     pub(super) apps: Vec<HostedApp>,
     pub(super) deleted: Vec<HostedApp>,
     pub(super) conditions: Conditions,

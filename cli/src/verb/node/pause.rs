@@ -113,6 +113,15 @@ pub(crate) async fn resume(control: &Control, at: &Invocation) -> Result<State, 
     }
 }
 
+/// A line for `node status` and `node apps`. Empty if the node is running as usual, or cannot say.
+pub(super) async fn notice(control: &Control) -> String {
+    let Some(state) = read(control).await.ok().filter(|state| state.state != "running") else { return String::new() };
+    match state.until_ms.filter(|_| state.state == "paused").map(say::time_with_zone) {
+        Some(until) => format!("paused until {until}, and taking no new work. To resume: bocage node pause --undo\n"),
+        None => format!("pause: {}\n", progress(&state)),
+    }
+}
+
 async fn check(control: &Control, at: &Invocation) -> Result<(), Failure> {
     let state = read(control).await?;
     warn_of_unprotected(&state);

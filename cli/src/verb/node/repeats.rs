@@ -1,11 +1,6 @@
 //! Counts repeated warnings and errors instead of logging each, so that one fault cannot bury the rest of the log.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, sync::Mutex, time::Duration};
 
 use bocage_task::lock;
 use tracing::{
@@ -22,24 +17,26 @@ const LOGGED_MAX: u64 = 3;
 const MESSAGES_MAX: usize = 1_024;
 const TARGET: &str = "bocage::repeats";
 
+/// The process has one log. A task reports the counts, because the volume service may start no thread before its
+/// sandbox.
+pub(super) static REPEATS: Repeats = Repeats::new();
+
 /// By message, without its numbers: how often it has occurred, and its latest text.
-#[derive(Clone, Default)]
-pub(super) struct Repeats(Arc<Mutex<BTreeMap<String, (u64, String)>>>);
+pub(super) struct Repeats(Mutex<BTreeMap<String, (u64, String)>>);
 
 impl Repeats {
-    /// Starts the thread that logs the counts.
-    pub(super) fn start() -> Option<Self> {
-        let repeats = Self::default();
-        let counted = repeats.clone();
-        let report = move || {
-            loop {
-                std::thread::sleep(PERIOD);
-                for (count, message) in counted.take() {
-                    tracing::warn!(target: TARGET, count, "{count} more times in the last minute: {message}");
-                }
+    const fn new() -> Self {
+        Self(Mutex::new(BTreeMap::new()))
+    }
+
+    /// Logs the counts after each period.
+    pub(super) async fn report(&self) {
+        loop {
+            tokio::time::sleep(PERIOD).await;
+            for (count, message) in self.take() {
+                tracing::warn!(target: TARGET, count, "{count} more times in the last minute: {message}");
             }
-        };
-        std::thread::Builder::new().name("log-repeats".into()).spawn(report).ok().map(|_| repeats)
+        }
     }
 
     /// Returns whether to log it.
@@ -60,7 +57,7 @@ impl Repeats {
     }
 }
 
-impl<S: Subscriber> Layer<S> for Repeats {
+impl<S: Subscriber> Layer<S> for &'static Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         if *event.metadata().level() > Level::WARN || event.metadata().target() == TARGET {
             return true;
@@ -88,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_message_that_differs_only_in_its_numbers_is_logged_three_times_and_then_counted() {
-        let repeats = Repeats::default();
+        let repeats = Repeats::new();
         let logged = (0..100).filter(|seconds| repeats.admit(format!("the clock is {seconds} s behind"))).count();
         assert_eq!(logged, 3);
         assert!(repeats.admit("the disk is full".into()));

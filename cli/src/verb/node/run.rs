@@ -27,7 +27,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-use super::{Folder, attempt::Attempt, init::refused, ports, repeats::Repeats};
+use super::{Folder, attempt::Attempt, init::refused, ports, repeats::REPEATS};
 use crate::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -168,14 +168,16 @@ pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
         tracing::warn!(%error, "cannot raise the limit on open files");
     }
-    tokio::runtime::Builder::new_multi_thread()
+    let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKERS)
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .thread_stack_size(STACK_BYTES)
         .thread_name("bocage")
         .enable_all()
         .build()
-        .map_err(|error| Failure::io("cannot start the async runtime", &error))
+        .map_err(|error| Failure::io("cannot start the async runtime", &error))?;
+    runtime.spawn(REPEATS.report());
+    Ok(runtime)
 }
 
 /// This very program, also when its file was replaced meanwhile.
@@ -256,7 +258,7 @@ pub(crate) fn log(format: LogFormat, verbose: u8) {
         }
     };
     // Whoever asks for more detail gets every line.
-    let repeats = if verbose == 0 && said.is_none() { Repeats::start() } else { None };
+    let repeats = (verbose == 0 && said.is_none()).then_some(&REPEATS);
     let log = tracing_subscriber::registry().with(repeats).with(filter);
     let layer = fmt::layer().with_writer(io::stderr);
     match format {

@@ -12,7 +12,7 @@ use crate::{
     invocation::Invocation,
     say,
     verb::{
-        node::init::peer_suffix,
+        node::{init::peer_suffix, pause},
         offer::{self, Whose},
     },
 };
@@ -28,13 +28,15 @@ pub(crate) struct Status {
 
 impl Status {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let status = self.whose.control(at)?.status().await?;
-        at.say.result(&status, shown);
+        let control = self.whose.control(at)?;
+        let status = control.status().await?;
+        let pause = pause::notice(&control).await;
+        at.say.result(&status, |node| shown(node, &pause));
         Ok(())
     }
 }
 
-fn shown(node: &Node) -> String {
+fn shown(node: &Node, pause: &str) -> String {
     let Node { operator, jurisdiction, site, known_nodes, records, cells, resting, leases, .. } = node;
     let mut text = format!("{}  {operator}, {jurisdiction}, {site}\n", say::bold(&say::short(&node.node_id)));
     let _ = writeln!(text, "id    {}\nmesh  {}, zone {}", node.node_id, node.mesh, node.zone);
@@ -50,6 +52,7 @@ fn shown(node: &Node) -> String {
     );
     let asleep = if *resting > 0 { format!(" ({resting} unloaded, on disk only)") } else { String::new() };
     let _ = writeln!(text, "hosts {}{asleep}, {}", say::counted(*cells, "replica"), say::counted(*leases, "lease"));
+    text.push_str(pause);
     if node.draining_since_ms.is_some() {
         text.push_str("draining: not accepting new voters or leases. Check progress: bocage node drain\n");
     }

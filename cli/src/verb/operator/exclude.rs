@@ -57,7 +57,9 @@ impl Exclude {
         };
         let after = self.elector.known(at).await?;
         let motion = after.find_motion(&id)?;
-        let silent = names(&motion.silent);
+        let mut silent = motion.silent.clone();
+        silent.retain(|elector| elector.operator_id != operator.operator_id);
+        let silent = names(&silent);
         let more = if motion.effective_ms.is_none() && !silent.is_empty() {
             format!(" Not voted yet: {silent}. To vote: bocage operator exclude {}", self.who)
         } else {

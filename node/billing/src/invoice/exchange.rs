@@ -1,12 +1,12 @@
 //! The VAT of an invoice in a foreign currency, which the law wants in the seller's national one too.
 
-use std::{fmt, str::FromStr};
+use std::str::FromStr;
 
 use bocage_protocol::{cell::billing::Amount, resources::Currency};
 use serde::{Deserialize, Serialize};
 
-use super::round;
-use crate::Error;
+use super::{lines::decimal, round};
+use crate::{Error, parties::scaled};
 
 const EURO_AREA: &str = "AT BE BG CY DE EE ES FI FR GR HR IE IT LT LU LV MC MT NL PT SI SK";
 /// The other countries of the EU, Iceland, Norway and the United Kingdom.
@@ -21,6 +21,7 @@ const OTHERS: [(&str, &str); 9] = [
     ("RO", "RON"),
     ("SE", "SEK"),
 ];
+const RATE_DECIMALS: usize = 6;
 const MILLION: u64 = 1_000_000;
 
 /// Millionths of the national currency for one unit of the invoice's.
@@ -65,7 +66,7 @@ impl NationalVat {
     }
 
     pub(super) fn rate(&self) -> Option<String> {
-        self.rate.map(|it| it.to_string())
+        self.rate.map(|rate| decimal(rate.0.into(), RATE_DECIMALS, 0))
     }
 }
 
@@ -78,17 +79,8 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (whole, fraction) = text.trim().split_once(['.', ',']).unwrap_or((text.trim(), ""));
-        let micros = format!("{whole}{fraction:0<6}").parse().ok().filter(|it| *it > 0 && fraction.len() <= 6);
-        micros.map(Self).ok_or_else(|| {
+        scaled(text.trim(), RATE_DECIMALS).filter(|micros| *micros > 0).map(Self).ok_or_else(|| {
             format!("invalid exchange rate {text:?}: use a positive number with up to six decimals, such as 11.25")
         })
-    }
-}
-
-impl fmt::Display for Rate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = format!("{}.{:06}", self.0 / MILLION, self.0 % MILLION);
-        f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
     }
 }

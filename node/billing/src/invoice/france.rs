@@ -6,6 +6,7 @@ use super::{
     Invoice,
     registers::{self, SIREN, SIRET},
 };
+use crate::Seller;
 
 /// The scheme of addresses in the national directory. They start with a SIREN.
 const DIRECTORY: &str = "0225";
@@ -49,10 +50,7 @@ impl French {
         if !RATES.contains(&vat.rate.0) {
             return Err(format!("France has no VAT rate of {}%: set vat_rate, or pass --vat-rate", vat.rate));
         }
-        let seller_siren = siren(&seller_details.peppol_id, &seller.vat_id)
-            .map_err(|why| format!("{why}: correct peppol_id or vat_id under [billing] in bocage.toml"))?
-            .or_else(|| in_register(&seller.registration))
-            .ok_or("a French Peppol invoice needs your SIREN: set registration under [billing] in bocage.toml")?;
+        let seller_siren = seller_siren(&seller_details.peppol_id, seller)?;
         let buyer_siren =
             siren(buyer_peppol_id, &buyer.vat_id).map_err(|why| format!("{why}: correct --peppol-id or --vat-id"))?;
         Ok(Some(Self {
@@ -61,6 +59,23 @@ impl French {
             mentions: MENTIONS.map(|(code, text)| (code.to_owned(), text.to_owned())).into(),
             is_routed: buyer_peppol_id.starts_with(DIRECTORY),
         }))
+    }
+}
+
+/// A member of a VAT group uses the group's VAT ID, so `registration` overrules that.
+fn seller_siren(peppol_id: &str, seller: &Seller) -> Result<String, String> {
+    let invalid = |why| format!("{why}: correct peppol_id or vat_id under [billing] in bocage.toml");
+    let (addressed, taxed) = (siren(peppol_id, "").map_err(invalid)?, siren("", &seller.vat_id).map_err(invalid)?);
+    let (key, own) = in_register(&seller.registration).map_or(("vat_id", taxed), |own| ("registration", Some(own)));
+    match (addressed, own) {
+        (Some(addressed), Some(own)) if addressed != own => Err(format!(
+            "peppol_id has the SIREN {addressed}, and {key} has {own}: correct one under [billing] in bocage.toml. \
+             In a VAT group, set registration to your own SIREN"
+        )),
+        (Some(siren), _) | (None, Some(siren)) => Ok(siren),
+        (None, None) => {
+            Err("a French Peppol invoice needs your SIREN: set registration under [billing] in bocage.toml".into())
+        }
     }
 }
 

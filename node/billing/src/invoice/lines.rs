@@ -129,7 +129,7 @@ impl Position {
 }
 
 /// Shifts the point left by `scale` digits, and keeps at least `least` decimals.
-fn decimal(number: u128, scale: usize, least: usize) -> String {
+pub(super) fn decimal(number: u128, scale: usize, least: usize) -> String {
     let digits = format!("{number:0width$}", width = scale + 1);
     let (whole, fraction) = digits.split_at(digits.len() - scale);
     format!("{whole}.{:0<least$}", fraction.trim_end_matches('0')).trim_end_matches('.').to_owned()

@@ -94,6 +94,13 @@ fn what_an_access_point_would_reject_is_refused() {
         (without_vat_id.into(), "EUR", json!({"reverse_charge": true}), "your own VAT ID"),
         (without_siren.into(), "EUR", to_french(), "needs your SIREN"),
         (format!("{FRENCH}invoice_prefix = 'F.'"), "EUR", to_french(), "change invoice_prefix"),
+        (FRENCH.replace("0225:123456782", "0225:987654324"), "EUR", to_french(), "and registration has 123456782"),
+        (
+            format!("{without_siren}\nvat_id = 'FR11123456782'").replace("0088:5790000435968", "0225:987654324"),
+            "EUR",
+            to_french(),
+            "and vat_id has 123456782",
+        ),
         (FRENCH.into(), "EUR", with(to_french(), "vat_rate", 19), "no VAT rate of 19%"),
         (FRENCH.into(), "EUR", with(to_french(), "peppol_id", "0225:987654321"), "correct --peppol-id"),
         (FRENCH.into(), "EUR", with(to_french(), "exchange_rate", "1"), "needs no --exchange-rate"),

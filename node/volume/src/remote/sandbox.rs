@@ -82,6 +82,10 @@ pub(super) fn lock_directory(path: &Path) -> io::Result<File> {
 }
 
 fn confine(directory: &Path) -> io::Result<()> {
+    // Capabilities and namespaces belong to a thread, so any other would keep root's.
+    if fs::read_dir("/proc/self/task")?.count() > 1 {
+        return Err(io::Error::other("a thread has started before the sandbox, which is a bug"));
+    }
     let (uid, gid, user) = (geteuid(), getegid(), own_user()?);
     // Gives up the terminal. It fails for a group's leader, such as a command that was typed there.
     let _ = setsid();
