@@ -3,9 +3,13 @@
 
 Cargo unifies features only among the selected packages, so each `-p` could compile its own copy of the dependencies.
 The empty crates in features/ prevent that by requesting the features that would differ. `--write` regenerates them.
+
+The crates that the client links have them only as dev-dependencies, so that it gets none of the daemon's features. Only
+their tests share the workspace's build.
 """
 
 import argparse
+import functools
 import json
 import os
 import subprocess
@@ -55,13 +59,19 @@ def plan(*command: str) -> Build:
     return build
 
 
+@functools.cache
+def client_packages() -> set[str]:
+    return {library.name for library in plan("build", "--package", "bocage", "--no-default-features").features}
+
+
 def differences(package: str, workspace: Build) -> set[Library]:
-    builds = (plan(command, "--package", package) for command in ("build", "test"))
+    commands = ("test",) if package in client_packages() else ("build", "test")
+    builds = (plan(command, "--package", package) for command in commands)
     return {it for build in builds for it, features in build.features.items() if features != workspace.features[it]}
 
 
 def tier_of(package: str) -> str:
-    names = {library.name for library in plan("build", "--package", package).features}
+    names = {library.name for library in plan("test", "--package", package).features}
     return "daemon" if "bocage-features-daemon" in names else "core"
 
 

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""Check that each module of node/src imports only from those that lib.rs declares before it."""
+"""Check that each module of these crates imports only from those that lib.rs declares before it."""
 
 import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-SOURCE = Path(__file__).resolve().parent.parent / "node" / "src"
+ROOT = Path(__file__).resolve().parent.parent
+SOURCES = ("node/src", "cli/client/src")
 
 
 def imported(text: str) -> Iterator[str]:
@@ -22,19 +23,33 @@ def imported(text: str) -> Iterator[str]:
             previous = token
 
 
-def main() -> int:
-    order = re.findall(r"^(?:pub\S* )?mod (\w+);", (SOURCE / "lib.rs").read_text(), flags=re.MULTILINE)
+def is_layered(source: Path) -> bool:
+    order = re.findall(r"^(?:pub\S* )?mod (\w+);", (source / "lib.rs").read_text(), flags=re.MULTILINE)
     wrong = [
-        f"node/src/{path.relative_to(SOURCE)} imports {name}, which is above {module}."
+        f"{path.relative_to(ROOT)} imports {name}, which is above {module}."
         for position, module in enumerate(order)
-        for path in sorted([*SOURCE.glob(f"{module}.rs"), *SOURCE.glob(f"{module}/**/*.rs")])
+        for path in sorted([*source.glob(f"{module}.rs"), *source.glob(f"{module}/**/*.rs")])
         for name in sorted(set(imported(path.read_text())).intersection(order[position + 1 :]))
     ]
     if wrong:
         print(*wrong, "Move what they share into a lower module.", sep="\n")
-        return 1
-    print(f"node/src: {len(order)} modules import in one direction")
-    return 0
+        return False
+    print(f"{source.relative_to(ROOT)}: {len(order)} modules import in one direction")
+    return True
+
+
+def spares_verbs(source: Path) -> bool:
+    """Only the command tree imports from `verb`."""
+    shared = [path for path in source.rglob("*.rs") if path.name != "tree.rs" and source / "verb" not in path.parents]
+    wrong = [path.relative_to(ROOT) for path in sorted(shared) if "verb" in imported(path.read_text())]
+    for path in wrong:
+        print(f"{path} imports from a verb. Move what they share into cli/client.")
+    return not wrong
+
+
+def main() -> int:
+    results = [*(is_layered(ROOT / source) for source in SOURCES), spares_verbs(ROOT / "cli" / "src")]
+    return 0 if all(results) else 1
 
 
 if __name__ == "__main__":

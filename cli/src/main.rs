@@ -1,6 +1,6 @@
-//! `bocage`: everything a person types. One verb per file under `verb/`; around them: the command tree (`tree`), what a
-//! verb is given (`invocation`), who is asked (`target`, `connection`, `control`), in whose name (`tenant`), and how the
-//! answer is said (`say`, `failure`).
+//! `bocage`: flags and output, with one verb per file under `verb/`. The work itself is in `bocage_client`.
+//!
+//! Without the default feature `node`, this is the client: it lacks the commands of hosters, the demo and the simulator.
 //!
 //! | exit code | means |
 //! |---|---|
@@ -17,69 +17,37 @@
 //! `sim` has codes of its own, which its help lists.
 #![forbid(unsafe_code)]
 
-mod tree;
-mod usage;
-mod invocation;
-mod target;
-mod connection;
-mod remote;
-mod logins;
-mod kit;
-mod holdings;
-mod bundle;
-mod vault;
-mod restore;
-mod control;
-mod streams;
-mod changes;
-mod tenant;
-mod authority;
-mod roll;
-mod recovery;
-mod confirm;
-mod deleted;
-mod startup;
-mod rollout;
-mod existing;
-mod difference;
-mod review;
-mod away;
-mod group;
-mod catalog;
-mod ceiling;
-mod copies;
-mod dotenv;
-mod verb;
-mod manifest;
-mod project;
-mod upload;
-mod addresses;
-mod attachments;
-mod progress;
-mod hosts;
-mod sealed;
-mod mistake;
-mod quantity;
-mod folders;
-mod generated;
 mod say;
-mod failure;
-#[cfg(test)]
+mod report;
+mod terminal;
+mod interrupts;
+mod quantity;
+mod roll;
+#[cfg(feature = "node")]
+mod service;
+mod usage;
+mod verb;
+mod tree;
+#[cfg(all(test, feature = "node"))]
 mod reference;
 
 use std::process::ExitCode;
 
 /// A node and a simulation allocate all the time, most of it small and short: a seventh of their time with the system's.
+#[cfg(feature = "node")]
 #[global_allocator]
 static HEAP: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    #[cfg(feature = "node")]
     bocage_container::dispatch();
+    bocage_system::use_built_in_name_services();
+    bocage_client::terminal::attach(&terminal::Console);
     let cli = tree::Cli::typed();
     cli.globals.color.apply();
-    failure::report_as(cli.globals.output);
+    report::report_as(cli.globals.output);
     match verb::run(cli) {
         Ok(code) => code,
-        Err(failure) => failure.report(),
+        Err(failure) => report::report(failure),
     }
 }

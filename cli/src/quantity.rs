@@ -1,7 +1,10 @@
 //! Flag types for the parsers in [`bocage_protocol::quantity`].
 use std::{str::FromStr, time::Duration};
 
-use bocage_protocol::quantity::{self, QuantityError};
+use bocage_protocol::{
+    quantity::{self, QuantityError},
+    resources::Currency,
+};
 
 /// A size, written with a unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,4 +33,9 @@ impl FromStr for Time {
 /// Parses a duration for a flag where a bare integer means seconds.
 pub(crate) fn seconds(text: &str) -> Result<Duration, QuantityError> {
     text.parse().map(Duration::from_secs).or_else(|_| quantity::duration(text))
+}
+
+/// What prices are in where nobody says otherwise.
+pub(crate) fn euro() -> Currency {
+    "EUR".parse().expect("three capital letters are a currency")
 }

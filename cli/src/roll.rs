@@ -1,10 +1,17 @@
 //! The charter, members and motions as a node tells them, and what an operator signs about them, at home with his own key.
 use std::path::{Path, PathBuf};
 
-use bocage_node::{
-    control::roll::{Attestor, Motion as MotionShown, Operator, Roll},
+use bocage_api::{
     keyfile::{KeyFile, Kind},
-    settings::wall,
+    roll::{Attestor, Motion as MotionShown, Operator, Roll},
+    time::wall,
+};
+use bocage_client::{
+    control::Control,
+    failure::{Exit, Failure},
+    folders,
+    invocation::Invocation,
+    whose::{Whose, is_id},
 };
 use bocage_protocol::{
     charter::{Ballot, Charter, Matter, Motion, Papers, Seat},
@@ -14,14 +21,6 @@ use bocage_protocol::{
 };
 use clap::Args;
 use data_encoding::BASE64;
-
-use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-    verb::offer::Whose,
-};
 
 /// The operator key to sign with, and the node to submit through.
 #[derive(Clone, Debug, Args)]
@@ -181,11 +180,6 @@ pub(crate) fn read<T: for<'b> minicbor::Decode<'b, ()>>(text: &str) -> Result<T,
     codec::decode("document", &bytes).map_err(|error| wrong(error.to_string()))
 }
 
-/// Whether `text` is this id, or begins it as lists show it.
-pub(crate) fn is_id(id: &str, text: &str) -> bool {
-    text.len() >= crate::say::short(id).len() && id.starts_with(text)
-}
-
 /// A request whose invite does not count, and that no elector wants: whoever made it was told so, and is gone.
 pub(crate) fn is_void(motion: &MotionShown) -> bool {
     motion.yes.is_empty() && void_invite(motion).is_some()
@@ -210,7 +204,7 @@ pub(crate) fn stands(motion: &MotionShown, now_ms: u64) -> String {
 }
 
 /// Names, in one line.
-pub(crate) fn names(parties: &[bocage_node::control::roll::Party]) -> String {
+pub(crate) fn names(parties: &[bocage_api::roll::Party]) -> String {
     parties.iter().map(|party| party.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 

@@ -1,11 +1,11 @@
 //! The command tree: every verb, and the flags that all share.
 use std::path::PathBuf;
 
+use bocage_client::{invocation::Invocation, target::Named};
 use clap::{ArgAction, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, parser::ValueSource};
 
 use crate::{
-    say::{Color, Format},
-    target::Named,
+    say::{Color, Format, Say},
     usage, verb,
 };
 
@@ -70,10 +70,23 @@ pub(crate) struct Globals {
     pub(crate) verbose: u8,
 }
 
+impl Globals {
+    pub(crate) fn invocation(self) -> Invocation {
+        let say = Say { format: self.output, quiet: self.quiet, verbose: self.verbose };
+        let (node, simulated) = match self.node {
+            None => (None, None),
+            Some(Named::Control(target)) => (Some(target), None),
+            Some(Named::Simulated(number)) => (None, Some(number)),
+        };
+        Invocation { key: self.key, node, node_is_typed: self.node_is_typed, simulated, say }
+    }
+}
+
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum Verb {
     /// Run a local five-node mesh with a sample app
+    #[cfg(feature = "node")]
     Demo(verb::demo::Demo),
     /// Create or load your tenant key, and log in to a mesh with an operator's invite
     Login(verb::login::Login),
@@ -164,19 +177,23 @@ pub(crate) enum Verb {
     Keys(verb::keys::Keys),
     /// Create, run and inspect a node
     #[command(subcommand)]
+    #[cfg(feature = "node")]
     Node(verb::node::Node),
     /// Run containers and store volumes for a node
+    #[cfg(feature = "node")]
     Runner(verb::runner::Runner),
     /// Create a mesh, invite operators and show their shares
     #[command(subcommand)]
     Mesh(verb::mesh::Mesh),
     /// Invite, suspend, hold, terminate and block tenants, and set their quotas
     #[command(subcommand)]
+    #[cfg(feature = "node")]
     Tenant(verb::tenant::Tenant),
     /// Find the tenant and the hosters that answer for a hostname
     Whois(verb::whois::Whois),
     /// Manage your customers, their sign-ups and mail, and the provisioning API
     #[command(subcommand)]
+    #[cfg(feature = "node")]
     Customers(verb::customers::Customers),
     /// List, admit and exclude operators
     #[command(subcommand)]
@@ -195,23 +212,31 @@ pub(crate) enum Verb {
     Alias(verb::alias::Alias),
     /// Show and change the resources and prices that a node offers
     #[command(subcommand)]
+    #[cfg(feature = "node")]
     Offer(verb::offer::Offer),
     /// Show what you have earned as an operator
+    #[cfg(feature = "node")]
     Earnings(verb::billing::earnings::Earnings),
     /// Issue an EN 16931 invoice to a tenant or a hoster, as UBL and a printable page
+    #[cfg(feature = "node")]
     Invoice(verb::billing::invoice::Invoice),
     /// List open invoices, record payments and issue credit notes
+    #[cfg(feature = "node")]
     Invoices(verb::billing::invoices::Invoices),
     /// Net what operators owe each other for a month
+    #[cfg(feature = "node")]
     Settle(verb::billing::settle::Settle),
     /// Diagnose a node's connectivity and health
+    #[cfg(feature = "node")]
     Doctor(verb::doctor::Doctor),
     /// Run the deterministic mesh simulator
     #[command(subcommand)]
+    #[cfg(feature = "node")]
     Sim(verb::sim::Sim),
     /// Generate shell completions
     Completion(verb::completion::Completion),
     /// Compile a component (used internally by the daemon)
     #[command(name = verb::compile::COMPILE, hide = true)]
+    #[cfg(feature = "node")]
     CompileComponent,
 }

@@ -1,20 +1,48 @@
 //! Reports a command line that cannot be parsed, in the output format that it asks for.
 
+use bocage_client::failure::{Exit, Failure};
 use clap::error::{ContextKind, Error, ErrorKind};
 
-use crate::{
-    failure::{self, Exit, Failure},
-    say::Format,
-};
+use crate::{report, say::Format};
+
+/// The subcommands that the client lacks, among them those of `mesh`.
+const NOT_IN_THE_CLIENT: [&str; 15] = [
+    "demo",
+    "node",
+    "runner",
+    "tenant",
+    "customers",
+    "offer",
+    "earnings",
+    "invoice",
+    "invoices",
+    "settle",
+    "doctor",
+    "sim",
+    "found",
+    "invite",
+    "cosign",
+];
 
 /// Also prints `--help` and `--version`, which the parser returns as errors.
 pub(crate) fn exit(error: &Error) -> ! {
     let arguments: Vec<_> = std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
-    if !error.use_stderr() || !asks_for_json(arguments.iter().map(String::as_str)) {
+    let is_json = asks_for_json(arguments.iter().map(String::as_str));
+    report::report_as(if is_json { Format::Json } else { Format::Table });
+    if let Some(failure) = needs_full_build(error).filter(|_| !cfg!(feature = "node")) {
+        report::abort(failure);
+    }
+    if !error.use_stderr() || !is_json {
         error.exit();
     }
-    failure::report_as(Format::Json);
-    describe(error).abort()
+    report::abort(describe(error))
+}
+
+fn needs_full_build(error: &Error) -> Option<Failure> {
+    let name = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let what = format!("`{name}` needs the full build of bocage, and this is the client");
+    let next = "on Linux, install the package, or build it from source: cargo install --locked --path cli";
+    NOT_IN_THE_CLIENT.contains(&name.as_str()).then(|| Failure::new(Exit::Usage, "full-build", what).next(next))
 }
 
 /// The parser stops at the first mistake, which may come before `--output`.

@@ -13,5 +13,5 @@ pub mod buckets {
 
 /// Scheduled jobs.
 pub mod cron {
-    pub use crate::apps::cron::Schedule;
+    pub use bocage_api::cron::Schedule;
 }

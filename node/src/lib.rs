@@ -2,6 +2,7 @@
 //!
 //! A module imports only from those declared before it, which `.ci/modules.py` checks. `ARCHITECTURE.md` has the map.
 
+pub use bocage_api::{durable, keyfile, sealing};
 pub use bocage_edge as edge;
 use bocage_node_core::idle;
 pub use bocage_node_core::{clock, handle, leaving, sources};
@@ -22,9 +23,6 @@ pub mod content;
 pub mod runtime;
 
 // The node's directory and ports.
-pub mod durable;
-pub mod keyfile;
-pub mod sealing;
 pub mod settings;
 mod time;
 pub mod machine;
@@ -58,14 +56,7 @@ pub mod daemon;
 pub mod internal {
     pub use crate::{
         apps::booking::Booking,
-        backups::settings::{SETTINGS, Settings},
-        control::{
-            hoster::NewPause,
-            operations::{OperationState, OperationStatus, copy_path},
-        },
-        history::health::room::{Failover, INSTANCE_WAITS},
+        control::hoster::NewPause,
         hoster::pause::{Pause, Remark},
-        keyfile::kit::{BackupUrl, Kit, KitError},
-        sealing::reseal,
     };
 }

@@ -17,6 +17,8 @@ use crate::{
     settings::wall,
 };
 
+pub(crate) use bocage_api::time::{now, passed};
+
 /// Between readings while the clocks disagree or no peer has been heard.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Between readings while they agree.
@@ -26,16 +28,6 @@ const READING_MS_MAX: u64 = 5_000;
 
 /// This node's clock, when it last agreed with its peers'.
 static LAST_AGREED: Mutex<Option<(Timestamp, Instant)>> = Mutex::new(None);
-
-/// The time with which to date data. See [`agreed::now_ms`].
-pub(crate) fn now() -> Timestamp {
-    Timestamp(agreed::now_ms())
-}
-
-/// The time by which to delete data. See [`agreed::passed_ms`].
-pub(crate) fn passed() -> Timestamp {
-    Timestamp(agreed::passed_ms())
-}
 
 /// The time by which to check the age of a signed request, and a token's expiry. It is always from this node's clock,
 /// so that peers cannot extend either, but it leaves out a step that they contradict.

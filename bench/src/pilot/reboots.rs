@@ -6,12 +6,13 @@ use std::{
 
 use anyhow::Context as _;
 use clap::builder::RangedU64ValueParser;
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::sleep};
 
 use super::{
     NODES,
     booking::{self, Offer},
     checks::{
+        Property,
         availability::{self, Allowance, MOVE_MAX, PAUSE_MAX},
         durability,
         history::Mark,
@@ -102,11 +103,17 @@ async fn reboot_all(session: &mut Session<'_>, down: Duration) -> anyhow::Result
     let longest_pause = |app: &App| app.writer.record().history.longest_pause(&window).as_secs_f64();
     let pauses: Vec<_> = session.model.apps.iter().map(longest_pause).collect();
     let longest = pauses.iter().copied().fold(0.0, f64::max);
+    let allowed = PAUSE_MAX.as_secs_f64() + restart;
+    for (app, pause) in session.model.apps.iter().zip(&pauses).filter(|(_, pause)| **pause > allowed) {
+        let ago = app.writer.record().history.longest_silence(&window).end.elapsed();
+        let what = format!("{} paused for {pause:.1} s, until {}", app.name(), jiff::Timestamp::now() - ago);
+        session.step.violations.push(Property::Availability.violation(what));
+    }
     let one = |value: f64| vec![value];
     Ok(vec![
         Figure::told("until all have resumed", "s", one((window.end - window.start).as_secs_f64())),
         Figure::told("an app's own stop and start", "s", one(restart)),
-        Figure::worst("longest pause of an app", "s", PAUSE_MAX.as_secs_f64() + restart, one(longest)),
+        Figure::worst("longest pause of an app", "s", allowed, one(longest)),
         Figure::told("median of the apps' longest pauses", "s", one(median(pauses.into_iter()))),
         Figure::worst("replicas copied whole", "", 0.0, one(count(copies.check(session).await?))),
         Figure::worst("histories lost", "", 0.0, one(count(history.check(session).await))),
@@ -118,10 +125,15 @@ async fn reboot_all(session: &mut Session<'_>, down: Duration) -> anyhow::Result
 async fn time_restarts(session: &Session<'_>) -> anyhow::Result<f64> {
     let mut pauses = Vec::new();
     for app in session.model.apps.iter().take(RESTARTS) {
+        app.writer.record().is_hurried = true;
+        sleep(session.setup.write_interval * 2).await;
         let began = Instant::now();
         session.cli().tenant(app.tenant, &["restart", app.name()]).run().await?;
         await_service(session).await;
-        pauses.push(app.writer.record().history.longest_pause(&(began..Instant::now())).as_secs_f64());
+        let mut record = app.writer.record();
+        record.is_hurried = false;
+        let silence = record.history.longest_silence(&(began..Instant::now()));
+        pauses.push((silence.end - silence.start).as_secs_f64());
     }
     Ok(median(pauses.into_iter()))
 }

@@ -2,8 +2,6 @@
 
 use std::{
     collections::VecDeque,
-    fs::Permissions,
-    os::unix::fs::PermissionsExt as _,
     path::{Component, Path, PathBuf},
     sync::{
         Arc,
@@ -37,8 +35,8 @@ pub(crate) struct Upload {
 
 impl Uploads {
     pub(crate) async fn create(&self) -> Result<String, Rejection> {
-        let dir =
-            tempfile::Builder::new().prefix("bocage-upload-").permissions(Permissions::from_mode(0o700)).tempdir();
+        let dir = tempfile::Builder::new().prefix("bocage-upload-").tempdir();
+        let dir = dir.and_then(|dir| bocage_system::make_directory_private(dir.path()).map(|()| dir));
         let (id, dir) = (random(), dir.map_err(|error| failed("create a temporary directory", &error))?);
         let mut uploads = self.0.lock().await;
         uploads.push_front(Arc::new(Upload { id: id.clone(), dir, bytes: AtomicU64::new(0) }));

@@ -3,9 +3,8 @@
 //! Nothing is synced to disk, because every file is verified when it is used.
 
 use std::{
-    fs::{self, DirBuilder, File, TryLockError},
+    fs::{self, File, TryLockError},
     io::{self, Write},
-    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
@@ -33,7 +32,7 @@ impl Cache {
     pub(crate) fn open(root: &Path) -> Result<Self, Error> {
         let directory = root.join("layers-v1");
         // Private images and shipped files may hold secrets.
-        DirBuilder::new().recursive(true).mode(0o700).create(&directory).map_err(Error::io(&directory))?;
+        bocage_system::create_private_directory(&directory).map_err(Error::io(&directory))?;
         Ok(Self { directory: directory.canonicalize().map_err(Error::io(&directory))? })
     }
 

@@ -23,11 +23,12 @@ pub(crate) struct Login {
 /// A broken file or helper is not an error yet, because the image may be public.
 pub(crate) async fn find(name: &oci_client::Reference, job: &Job<'_>) -> Login {
     let under = |variable, rest| job.variable(variable).map(|directory| Path::new(directory).join(rest));
+    let at_home = |rest| under(if cfg!(windows) { "USERPROFILE" } else { "HOME" }, rest);
     let files = [
         job.variable("REGISTRY_AUTH_FILE").map(PathBuf::from),
-        under("DOCKER_CONFIG", "config.json").or_else(|| under("HOME", ".docker/config.json")),
+        under("DOCKER_CONFIG", "config.json").or_else(|| at_home(".docker/config.json")),
         under("XDG_RUNTIME_DIR", "containers/auth.json"),
-        under("XDG_CONFIG_HOME", "containers/auth.json").or_else(|| under("HOME", ".config/containers/auth.json")),
+        under("XDG_CONFIG_HOME", "containers/auth.json").or_else(|| at_home(".config/containers/auth.json")),
     ];
     let servers = match name.registry() {
         "docker.io" => vec!["https://index.docker.io/v1/".to_owned(), "docker.io".to_owned()],

@@ -6,7 +6,6 @@
 use std::{
     fs::{self, File},
     io::{self, BufReader, Read, Write},
-    os::unix::fs::FileExt,
     path::Path,
     sync::Arc,
 };
@@ -109,7 +108,7 @@ impl Region {
 impl Read for Region {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let wanted = buffer.len().min(self.length.try_into().unwrap_or(usize::MAX));
-        let count = self.file.read_at(&mut buffer[..wanted], self.start)?;
+        let count = bocage_system::read_at(&self.file, &mut buffer[..wanted], self.start)?;
         if count == 0 && wanted > 0 {
             return Err(io::Error::other("the file shrank while it was read"));
         }

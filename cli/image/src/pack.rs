@@ -4,8 +4,8 @@
 use std::{
     fs::{self, File},
     io::{self, BufWriter, Write},
-    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
+    time::UNIX_EPOCH,
 };
 
 use bocage_workload::Layer;
@@ -118,12 +118,13 @@ fn append(
     metadata: &fs::Metadata,
     is_seed: bool,
 ) -> Result<(), Error> {
+    let ownership = bocage_system::ownership(path, metadata);
     let header = |kind, mode, size| {
         let mut header = header(kind, mode, size);
         if is_seed {
-            header.set_mode(metadata.mode() & 0o7777);
-            header.set_uid(metadata.uid().into());
-            header.set_gid(metadata.gid().into());
+            header.set_mode(ownership.mode);
+            header.set_uid(ownership.user.into());
+            header.set_gid(ownership.group.into());
         }
         header
     };
@@ -133,11 +134,12 @@ fn append(
         fs::read_link(path)
             .and_then(|target| builder.append_link(&mut header(EntryType::Symlink, 0o777, 0), name, target))
     } else if metadata.is_file() {
-        let mode = if metadata.permissions().mode() & 0o111 == 0 { 0o644 } else { 0o755 };
+        let mode = if ownership.is_executable() { 0o755 } else { 0o644 };
         let content = Region::open(path)?;
         let mut header = header(EntryType::Regular, mode, content.length);
         // Web servers derive their validators from it.
-        header.set_mtime(u64::try_from(metadata.mtime()).unwrap_or(0).max(MODIFIED));
+        let modified = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        header.set_mtime(modified.unwrap_or_default().as_secs().max(MODIFIED));
         builder.append_data(&mut header, name, content)
     } else {
         Ok(())

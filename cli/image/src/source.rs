@@ -1,6 +1,6 @@
 //! Builds a directory that has no Dockerfile with the user's railpack or pack. Both leave the image in Docker.
 
-use std::{collections::BTreeMap, ffi::OsStr, fs, io, os::unix, path::Path, process::Stdio};
+use std::{collections::BTreeMap, ffi::OsStr, fs, io, path::Path, process::Stdio};
 
 use bocage_task::blocking;
 use tokio::process::Command;
@@ -57,7 +57,7 @@ fn copy_source(from: &Path, to: &Path) -> Result<(), Error> {
         let copied = match entry.file_type() {
             kind if kind.is_dir() => fs::create_dir(target),
             kind if kind.is_file() => fs::copy(path, target).map(drop),
-            kind if kind.is_symlink() => fs::read_link(path).and_then(|link| unix::fs::symlink(link, target)),
+            kind if kind.is_symlink() => bocage_system::copy_link(path, &target),
             _ => Ok(()),
         };
         copied.map_err(Error::io(path))?;

@@ -1,18 +1,17 @@
 //! `bocage apps`: the tenant's apps, and their health.
-use bocage_node::control::{api::App, deleted::DeletedApp};
+use bocage_api::{
+    app::App,
+    deleted::DeletedApp,
+    words::{AppKind, HealthState},
+};
+use bocage_client::{
+    authority::Owned, control::Control, deleted, failure::Failure, group::Group, invocation::Invocation,
+    regroup::arrange::may_be_tier, tenant::Tenant,
+};
 use clap::Args;
 use futures::StreamExt as _;
 
-use crate::{
-    authority::Owned,
-    control::Control,
-    deleted,
-    failure::Failure,
-    group::{Group, arrange::may_be_tier},
-    invocation::Invocation,
-    say,
-    tenant::Tenant,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Apps {
@@ -81,15 +80,16 @@ async fn grouped(control: &Control, tenant: &Tenant, apps: &[App]) -> Vec<Row> {
     let may_have_tiers = |main: &&App| {
         !main.shadowed
             && main.summary.as_ref().is_some_and(|it| {
-                it.kind == "container"
-                    && (it.health.state != "down" || apps.iter().any(|it| may_be_tier(&it.app, &main.app)))
+                it.kind() == AppKind::Container
+                    && (it.health.state() != HealthState::Down || apps.iter().any(|it| may_be_tier(&it.app, &main.app)))
             })
     };
     let asked = apps
         .iter()
         .filter(may_have_tiers)
         .map(async |it| Group::glance(&Owned::new(control, tenant, it.cell.parse().ok()?)).await);
-    let groups: Vec<_> = futures::stream::iter(asked).buffered(super::metrics::PARALLEL_MAX).collect().await;
+    let groups: Vec<_> =
+        futures::stream::iter(asked).buffered(bocage_client::control::hosts::PARALLEL_MAX).collect().await;
     let mut rows: Vec<_> = apps.iter().map(|it| Row { app: it.clone(), part_of: None }).collect();
     for group in groups.into_iter().flatten() {
         let is_tier = |row: &mut Row| group.tiers.iter().any(|it| it.app.cell.to_string() == row.app.cell);

@@ -2,10 +2,17 @@
 
 use std::path::PathBuf;
 
-use bocage_node::{
-    control::roll::{Motion as Proposal, Roll},
+use bocage_api::{
     keyfile::{KeyFile, KeyFileError, Kind},
-    settings::wall,
+    roll::{Motion as Proposal, Roll},
+    time::wall,
+};
+use bocage_client::{
+    failure::{Exit, Failure},
+    folders,
+    invocation::Invocation,
+    old_nodes::require_sovereignty,
+    whose::is_id,
 };
 use bocage_protocol::{
     charter::{Matter, Motion, Papers},
@@ -16,12 +23,9 @@ use bocage_protocol::{
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::plan::require_sovereignty;
 use crate::{
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-    roll::{Elector, Known, attestors, ballot, is_id, read, tally, told},
+    roll::{Elector, Known, attestors, ballot, read, tally, told},
+    say::Results as _,
 };
 
 #[derive(Debug, Subcommand)]

@@ -1,13 +1,13 @@
 //! `bocage catalog`: lists the ready-made apps. It needs no node or key.
 use std::process::ExitCode;
 
-use serde::Serialize;
-
-use crate::{
+use bocage_client::{
     catalog::{self, Entry},
     invocation::Invocation,
-    say,
 };
+use serde::Serialize;
+
+use crate::say::{self, Results as _};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   bocage catalog

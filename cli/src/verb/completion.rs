@@ -1,10 +1,11 @@
 //! `bocage completion SHELL`: a script that completes verbs and flags.
 use std::{path::PathBuf, process::ExitCode};
 
+use bocage_client::failure::Failure;
 use clap::{Args, CommandFactory as _};
 use clap_complete::Shell;
 
-use crate::{failure::Failure, say, tree::Cli};
+use crate::{report, say, tree::Cli};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  bocage completion bash > ~/.local/share/bash-completion/completions/bocage")]
@@ -23,7 +24,7 @@ impl Completion {
             && let Err(error) =
                 std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
         {
-            return Failure::io(dir.display(), &error).report();
+            return report::report(Failure::io(dir.display(), &error));
         }
         if let Some(shell) = self.shell {
             let mut script = Vec::new();

@@ -2,7 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use bocage_node::control::rollout::FullStatus;
+use bocage_api::{rollout::FullStatus, words::Code};
+use bocage_client::{
+    authority::Owned,
+    ceiling, deployment, difference,
+    failure::{Exit, Failure},
+    group::Group,
+    invocation::Invocation,
+    project::existing::Existing,
+    status,
+};
 use bocage_protocol::{
     app::Kind,
     capacity::Capabilities,
@@ -14,16 +23,8 @@ use bocage_protocol::{
 use clap::Args;
 use serde::Serialize;
 
-use super::{deploy, rollback, status};
-use crate::{
-    authority::Owned,
-    ceiling, difference,
-    existing::Existing,
-    failure::{Exit, Failure},
-    group::Group,
-    invocation::Invocation,
-    say,
-};
+use super::rollback;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -89,7 +90,7 @@ impl Configure {
                 return Err(would_move(&old.policy, &new.policy));
             }
             Group::reject_tier(&owned, "configure").await?;
-            crate::away::warning(&self.app, &new.policy).inspect(|it| say::warning(it));
+            bocage_client::away::warning(&self.app, &new.policy).inspect(|it| say::warning(it));
             let number = match Group::of(&owned).await?.filter(Group::is_split) {
                 Some(group) => {
                     Box::pin(group.amend(change, async |app, old, new| self.release(app, old, new).await)).await?
@@ -180,8 +181,8 @@ impl Configure {
     async fn release(&self, owned: &Owned, old: Release, new: Release) -> Result<u64, Failure> {
         let &Owned { ref tenant, ref control, cell } = owned;
         if new.policy != old.policy && !self.force {
-            control.plan(&new.policy).await.map_err(|failure| match &*failure.code {
-                "unplaceable" => {
+            control.plan(&new.policy).await.map_err(|failure| match failure.code() {
+                Code::Unplaceable => {
                     failure.next("nothing was changed; allow more countries or a higher price, or add --force")
                 }
                 _ => failure,
@@ -205,9 +206,9 @@ impl Configure {
         let number = control.submit(cell, &command).await?.number;
         status::tell_of_a_move(control, cell).await;
         if !self.no_wait
-            && let Err(failure) = deploy::until_running(control, cell, number).await
+            && let Err(failure) = deployment::until_running(control, cell, number).await
         {
-            return Err(rollback::undo(control, tenant, cell, number, rollback::newest_served(before), failure).await);
+            return Err(rollback::undo(control, tenant, cell, number, status::newest_served(before), failure).await);
         }
         Ok(number)
     }

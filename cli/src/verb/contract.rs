@@ -2,20 +2,21 @@
 
 use std::time::Duration;
 
-use bocage_billing::text::{percent, plain};
-use bocage_node::{contracts::Holder, control::rollout::FullStatus};
-use bocage_protocol::cell::billing::{Clauses, Sponsorship};
+use bocage_api::{contracts::Holder, rollout::FullStatus};
+use bocage_billing::text::plain;
+use bocage_client::{
+    authority::Owned,
+    billing::terms::{self, describe},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::explain_old_node,
+};
+use bocage_protocol::cell::billing::Sponsorship;
 use clap::Subcommand;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::billing::terms;
-use crate::{
-    authority::{Owned, explain_old_node},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 /// The wait for an app's voters to sign the previous billing hoster's last statement.
 const TRANSFER_MAX: Duration = Duration::from_secs(45);
@@ -67,30 +68,9 @@ async fn show(Owned { control, cell, .. }: &Owned) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn describe(hoster: &str, notice_ms: u64, clauses: &Clauses) -> String {
-    let time = |ms| say::duration(Duration::from_millis(ms));
-    let newcomers = match clauses.operator_notice_ms {
-        0 => "announced when they join".into(),
-        ms => format!("announced {} before they may hold your data", time(ms)),
-    };
-    let mut lines = vec![
-        ("Billing hoster", hoster.into()),
-        ("Margin", format!("{}% on the operators' prices", percent(clauses.margin_basis_points))),
-        ("Suspension", format!("{} after a notice, and deletion at least 30 days later", time(notice_ms))),
-        ("Hold", if clauses.may_hold { "it can stop an app without notice" } else { "not allowed" }.into()),
-        ("New operators", newcomers),
-    ];
-    lines.extend(clauses.trial.map(|it| {
-        let (apps, [memory, disk]) =
-            (say::counted(it.apps as usize, "app"), [it.memory_bytes, it.disk_bytes].map(say::in_bytes));
-        ("Trial", format!("{apps}, each with up to {memory} of memory and {disk} of disk"))
-    }));
-    say::fields(&lines)
-}
-
 /// Warns of a budget, a suspension, a termination, a hold and refusals.
 pub(super) fn warn(FullStatus { status, contract, .. }: &FullStatus) {
-    super::billing::view::warn(&status.app, &status.billing);
+    bocage_client::billing::warn(&status.app, &status.billing);
     let app = plain(&status.app);
     if let Some(time) = contract.deletion_ms {
         say::warning(format!("the contract was terminated: export {app} before it is deleted at {}", say::time(time)));

@@ -1,15 +1,15 @@
 //! `bocage doctor`: how a node reaches each peer, why not better, what to do; its clock, certificate and disk.
 use std::{fmt::Write as _, process::ExitCode};
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::Whose,
+};
 use bocage_node::control::doctor::{Finding, FullHealth, Reached};
 use clap::Args;
 
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-    verb::offer::Whose,
-};
+use crate::say::{self, Results as _};
 
 /// Exits with status 1 if a problem prevents the node from working.
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ pub(crate) struct Doctor {
 
 impl Doctor {
     pub(crate) async fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        let full = self.whose.control(at)?.doctor().await?;
+        let full = self.whose.control(at)?.get::<FullHealth>("/v1/doctor").await?;
         at.say.result(&full, shown);
         let problems = full.health.findings.iter().filter(|finding| finding.wrong).count();
         if problems > 0 {

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use bocage_node::control::events::{Event, Events as Page};
+use bocage_api::{
+    events::{Event, Events as Page},
+    words::Code,
+};
+use bocage_client::{
+    authority::Owned, changes::Changes, failure::Failure, invocation::Invocation, old_nodes::explain_old_node,
+};
 use clap::Args;
 
 use super::logs::Since;
-use crate::{
-    authority::{Owned, explain_old_node},
-    changes::Changes,
-    failure::Failure,
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 /// With --follow and --output json, each line is a separate JSON document.
 #[derive(Debug, Args)]
@@ -61,7 +61,7 @@ async fn next(at: &Invocation, app: &mut Owned, changes: &mut Changes, after: u6
     let mut has_warned = false;
     loop {
         match fetch(app, after).await {
-            Err(failure) if failure.is_passing() || failure.code == "no-node" => {
+            Err(failure) if failure.is_passing() || failure.code() == Code::NoNode => {
                 if !std::mem::replace(&mut has_warned, true) {
                     say::warning(format!("{}; retrying", failure.what));
                 }

@@ -2,9 +2,16 @@
 
 use std::{collections::BTreeSet, fs::File, io::Read as _, path::PathBuf};
 
-use bocage_node::{
+use bocage_api::{
     durable,
-    history::evidence::{EVIDENCE_BYTES_MAX, FullReport, Proof, fault_clause},
+    evidence::{EVIDENCE_BYTES_MAX, FullReport, Proof, fault_clause},
+};
+use bocage_client::{
+    authority::Owned,
+    control, deleted, deployment,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes,
 };
 use bocage_protocol::{
     cell::{history::Location, state::RULES_OF_INTEGRITY},
@@ -12,13 +19,7 @@ use bocage_protocol::{
 };
 use clap::{Args, Subcommand};
 
-use crate::{
-    authority::{self, Owned},
-    control, deleted,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 const SINGLE_OPERATOR: &str = "one operator could have produced these signatures alone";
 
@@ -78,7 +79,7 @@ impl Evidence {
         let control = at.control(&tenant)?;
         let app = Owned { cell: deleted::cell_of(&control, tenant.id(), &name).await?, tenant, control };
         if self.confirm {
-            authority::claim(&app.control, &app.tenant, app.cell, &app.control.app_status(app.cell).await?).await;
+            deployment::claim(&app.control, &app.tenant, app.cell, &app.control.app_status(app.cell).await?).await;
         }
         let (proof, report) = fetch(&app, &name).await?;
         let file = report.to_file(&proof);
@@ -105,7 +106,7 @@ async fn fetch(app: &Owned, name: &str) -> Result<(Proof, FullReport), Failure> 
             match failure.exit {
                 Exit::Conflict => failure
                     .next(format!("check them in `bocage status {name}`, then run: bocage evidence {name} --confirm")),
-                _ => authority::explain_old_node(failure),
+                _ => old_nodes::explain_old_node(failure),
             }
         })?;
     let proof: Proof = control::decode(&bytes)?;
@@ -120,12 +121,12 @@ async fn fetch(app: &Owned, name: &str) -> Result<(Proof, FullReport), Failure> 
     let status = app.control.app_status(app.cell).await?;
     if status.removed_ms.is_some() {
         let bytes = app.control.octets(&format!("/v1/cells/{}/deletion/confirmations", app.cell)).await;
-        confirmations = Some(control::decode(&bytes.map_err(authority::explain_old_node)?)?);
+        confirmations = Some(control::decode(&bytes.map_err(old_nodes::explain_old_node)?)?);
     }
     let mut faults = Vec::new();
-    if status.cells.iter().any(|cell| cell.rules >= RULES_OF_INTEGRITY) {
+    if old_nodes::has_rules(&status, RULES_OF_INTEGRITY) {
         let bytes = app.control.octets(&format!("/v1/cells/{}/evidence/faults", app.cell)).await;
-        faults = control::decode(&bytes.map_err(authority::explain_old_node)?)?;
+        faults = control::decode(&bytes.map_err(old_nodes::explain_old_node)?)?;
     }
     Ok((proof, FullReport::new(report, confirmations).and_then(|it| it.with_faults(faults)).map_err(wrong)?))
 }

@@ -2,15 +2,16 @@
 
 use std::path::PathBuf;
 
-use bocage_protocol::id::TenantId;
-use clap::Args;
-
-use crate::{
+use bocage_client::{
     bundle::Bundle,
     failure::{Exit, Failure},
     invocation::Invocation,
     restore::{self, Source},
 };
+use bocage_protocol::id::TenantId;
+use clap::Args;
+
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -1,26 +1,26 @@
 //! `bocage login`: make or load the tenant's key, and exchange an invite for access to a mesh.
 use std::process::ExitCode;
 
-use bocage_node::{
-    public::invites::{Access, from_text},
-    settings::wall,
+use bocage_api::{
+    access::{Access, from_text},
+    time::wall,
+};
+use bocage_client::{
+    control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    kit, kit_upkeep,
+    logins::{self, INVITE_PREFIX},
+    target::Target,
+    tenant::{self, Tenant, first_key},
 };
 use bocage_protocol::codec;
 use clap::Args;
 use http::Method;
 use serde_json::json;
 
-use super::keys::{make, recover};
-use crate::{
-    control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    kit,
-    logins::{self, INVITE_PREFIX},
-    say,
-    target::Target,
-    tenant::{self, Tenant},
-};
+use super::keys::recover;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Login {
@@ -33,7 +33,7 @@ pub(crate) struct Login {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     #[command(flatten)]
-    recovery: make::Recovery,
+    recovery: first_key::Recovery,
 }
 
 impl Login {
@@ -42,14 +42,18 @@ impl Login {
             return forget(at);
         }
         let invite = self.invite.as_deref().map(parse).transpose()?;
-        let key = tenant::path(at.globals.key.as_ref())?;
+        let key = tenant::path(at.key.as_ref())?;
         let recovered = Box::pin(recover::resume(at, &key, invite.as_ref())).await?;
         let (tenant, made) = Tenant::load_or_make(Some(&key), self.name.as_deref(), self.recovery)?;
         let path = tenant.path.display().to_string();
 
         at.say.step(match &made {
             Some(apart) => {
-                format!("Created your key: {path}. Keep it secret.{}{}", make::told(apart), make::told_of_kit(&tenant))
+                format!(
+                    "Created your key: {path}. Keep it secret.{}{}",
+                    first_key::told(apart),
+                    first_key::told_of_kit(&tenant)
+                )
             }
             None if invite.is_some() => format!("Using your key: {path}."),
             None => format!("Logged in as {} (key: {path}).", tenant.key.name),
@@ -69,10 +73,10 @@ impl Login {
             said["endpoints"] = access.endpoints.iter().map(|it| format!("https://{}", it.address)).collect();
             let endpoints = say::counted(access.endpoints.len(), "endpoint");
             at.say.step(format!("Commands now go to the mesh of {}, through any of {endpoints}.", access.zone));
-            kit::refresh_after_change(at).await;
+            kit_upkeep::refresh_after_change(at).await;
         }
         if made.is_none() {
-            kit::remind(at);
+            kit_upkeep::remind(at);
         }
         at.say.result(&said, |_| format!("{}\n", tenant.id()));
         Ok(ExitCode::SUCCESS)
@@ -93,7 +97,7 @@ pub(super) fn parse(text: &str) -> Result<Access, Failure> {
 
 /// The mesh's endpoints, unless `--node` names another way into it.
 pub(super) fn target(at: &Invocation, access: &Access) -> Target {
-    at.node.clone().filter(|_| at.globals.node_is_typed).unwrap_or_else(|| Target::mesh(access))
+    at.node.clone().filter(|_| at.node_is_typed).unwrap_or_else(|| Target::mesh(access))
 }
 
 pub(super) async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) -> Result<Access, Failure> {
@@ -102,7 +106,7 @@ pub(super) async fn redeem(at: &Invocation, tenant: &Tenant, invite: &Access) ->
     let mut access: Access =
         control::decode(&control.call(Method::POST, "/v1/login", codec::encode(&invite.pass).0).await?)?;
     access.endpoints = logins::merge(access.endpoints, &invite.endpoints);
-    let sponsorship = super::billing::terms::accept(invite, tenant, at.say)?;
+    let sponsorship = bocage_client::billing::terms::accept(invite, tenant, at.say)?;
     if all.iter().any(|it| (it.tenant, it.access.mesh) == (tenant.id(), access.mesh) && it.sponsorship != sponsorship) {
         at.say.step("This applies to new apps. To move your existing ones: bocage contract transfer");
     }

@@ -4,18 +4,19 @@ mod access;
 
 use std::cell::RefCell;
 
+use bocage_api::words::Code;
+use bocage_client::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    group::Group,
+    invocation::Invocation,
+};
 use bytes::{Buf as _, BytesMut};
 use clap::Args;
 use http_body_util::BodyExt as _;
 use serde::Deserialize;
 
-use crate::{
-    authority::Owned,
-    failure::{Exit, Failure},
-    group::Group,
-    invocation::Invocation,
-    say,
-};
+use crate::say;
 
 pub(super) use since::Since;
 
@@ -104,7 +105,7 @@ impl Logs {
         while let Some(frame) = body.frame().await {
             let mut sorted = sorted.borrow_mut();
             let frame = frame.map_err(|error| {
-                Failure::new(Exit::Failed, "lost", format!("the log stream was interrupted: {error}"))
+                Failure::new(Exit::Failed, Code::Lost, format!("the log stream was interrupted: {error}"))
                     .next(format!("try another node: bocage logs {} --node CONTROL", self.app))
             })?;
             if let Some(data) = frame.data_ref() {

@@ -2,10 +2,20 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bocage_node::{
-    control::{api::AppStatus, events::AppHealth},
-    settings::{Bandwidth, wall},
+use bocage_api::{
+    app::AppStatus,
+    bandwidth::Bandwidth,
+    events::AppHealth,
+    time::wall,
     traffic::{HISTORY_MAX, TrafficSample, Transfer, TransferHistory, interval_ms},
+};
+use bocage_client::{
+    control::{
+        Control,
+        hosts::{self, PARALLEL_MAX},
+    },
+    failure::{Exit, Failure},
+    invocation::Invocation,
 };
 use bocage_protocol::{id::CellId, time::millis};
 use clap::Args;
@@ -13,16 +23,9 @@ use futures::StreamExt as _;
 use serde::Serialize;
 
 use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    hosts,
-    invocation::Invocation,
     quantity::Time,
-    say,
+    say::{self, Results as _},
 };
-
-/// Nodes that are asked at once.
-pub(crate) const PARALLEL_MAX: usize = 16;
 
 #[derive(Debug, Args)]
 pub(crate) struct Metrics {
@@ -92,7 +95,7 @@ impl Metrics {
         }
         report.health = status.health.clone();
         if !at.say.is_json() {
-            at.say.step(super::status::verdict(&status));
+            at.say.step(bocage_client::status::verdict(&status));
         }
         for operator in &report.missing {
             say::warning(format!("a node of {} did not answer, so its requests are missing", say::printable(operator)));

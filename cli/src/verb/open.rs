@@ -5,20 +5,29 @@ use std::{
     time::Duration,
 };
 
+use bocage_client::{
+    addresses,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    project::manifest::Found,
+};
 use clap::Args;
 use serde::Serialize;
 
-use super::{deploy, domains::report};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    manifest::Found,
-    say::Say,
+use crate::say::{Results as _, Say};
+
+/// The program that hands a URL to the default browser.
+const OPENER: &str = if cfg!(windows) {
+    "explorer"
+} else if cfg!(target_os = "macos") {
+    "open"
+} else {
+    "xdg-open"
 };
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The browser is the program named by $BROWSER, or xdg-open. The URL is always printed on stdout."
+    after_help = "The browser is the program named by $BROWSER, or your system's default. The URL is always printed on stdout."
 )]
 pub(crate) struct Open {
     /// App name [default: from the manifest in the current directory]
@@ -49,9 +58,9 @@ impl Open {
                 .next("deploy it with `bocage deploy`, or list your apps with `bocage apps`")
         })?;
         let cell = control.cell_of(tenant.id(), &app).await?;
-        let url = match report::https_url(&control, cell, Duration::ZERO).await {
+        let url = match addresses::https_url(&control, cell, Duration::ZERO).await {
             Some(url) => url,
-            None => deploy::url(&host, &deploy::edge_of(&control).await?),
+            None => addresses::url(&host, &addresses::edge_of(&control).await?),
         };
         let address = Address { app, host, url };
         at.say.result(&address, |address| format!("{}\n", address.url));
@@ -63,7 +72,7 @@ impl Open {
 }
 
 pub(super) fn in_browser(url: &str, say: Say) {
-    let browser = std::env::var_os("BROWSER").filter(|it| !it.is_empty()).unwrap_or_else(|| "xdg-open".into());
+    let browser = std::env::var_os("BROWSER").filter(|it| !it.is_empty()).unwrap_or_else(|| OPENER.into());
     // Not awaited, because a browser may run until its window closes.
     let started =
         Command::new(&browser).arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();

@@ -2,7 +2,14 @@
 
 use std::{net::IpAddr, str::FromStr};
 
-use bocage_container::ServiceStatus;
+use bocage_client::{
+    authority::Owned,
+    control::{Control, encode, hosts},
+    failure::{Exit, Failure},
+    group,
+    invocation::Invocation,
+};
+use bocage_formats::services::ServiceStatus;
 use bocage_protocol::id::CellId;
 use bocage_task::accept;
 use bytes::Bytes;
@@ -11,14 +18,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{
-    authority::Owned,
-    control::{Control, encode},
-    failure::{Exit, Failure},
-    group, hosts,
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -1,6 +1,14 @@
 //! `bocage releases APP`: the releases that the cell retains, who deployed each, and what it changed.
 
-use bocage_node::control::api::Release;
+use bocage_api::app::Release;
+use bocage_client::{
+    authority::Owned,
+    control,
+    difference::{self, Difference},
+    failure::Failure,
+    group::Group,
+    invocation::Invocation,
+};
 use bocage_protocol::{
     cell::rollout::{Deployment, Provenance},
     id::NodeId,
@@ -8,15 +16,7 @@ use bocage_protocol::{
 use clap::Args;
 use serde::Serialize;
 
-use crate::{
-    authority::Owned,
-    control,
-    difference::{self, Difference},
-    failure::Failure,
-    group::Group,
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 /// Changed settings that the table names for one release.
 const NAMED_MAX: usize = 5;

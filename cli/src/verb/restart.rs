@@ -2,21 +2,23 @@
 //!
 //! Nodes restart an instance whenever the generation of its secrets changes, so this commits the same secrets again.
 //! A rollback to the current release would also restart it, but would reset the scale and evict a retained release.
-use bocage_node::control::api::Applied;
-use bocage_protocol::cell::rollout::Intent;
-use clap::Args;
-
-use super::{
-    exec::rescue,
-    secrets::{self, Updated},
+use bocage_api::{
+    app::Applied,
+    words::{Code, HealthState},
 };
-use crate::{
+use bocage_client::{
     authority::Owned,
     failure::{Exit, Failure},
     group::Group,
     invocation::Invocation,
     rollout::{self, Change},
+    secrets::{self, Updated},
 };
+use bocage_protocol::cell::rollout::Intent;
+use clap::Args;
+
+use super::exec::rescue;
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(
@@ -46,7 +48,7 @@ impl Restart {
                 }
                 at.say.step(format!("restarting {}", tier.name));
                 match self.restart(&tier.name, &tier.app).await {
-                    Err(failure) if failure.code == "stopped" => at.say.step(failure.what),
+                    Err(failure) if failure.code() == Code::Stopped => at.say.step(failure.what),
                     result => drop(result?),
                 }
             }
@@ -65,7 +67,7 @@ impl Restart {
         if status.scale_max == 0 || (!status.is_started() && status.instances.is_empty()) {
             return Err(Failure::new(
                 Exit::Conflict,
-                "stopped",
+                Code::Stopped,
                 format!("{app} is stopped, so it cannot be restarted"),
             )
             .next(format!("start it: bocage scale {app} --min 1 --max {}", status.scale_max.max(1))));
@@ -81,13 +83,17 @@ impl Restart {
         if !self.no_wait {
             // With volumes the old containers have stopped, and the cause may be in their files.
             let advise = |it: Failure| {
-                if it.code == "not-running" && !status.volumes.is_empty() { it.next(rescue::advice(app)) } else { it }
+                if it.code() == Code::NotRunning && !status.volumes.is_empty() {
+                    it.next(rescue::advice(app))
+                } else {
+                    it
+                }
             };
             rollout::until_live(&control, cell, Change::Restart(generation)).await.map_err(advise)?;
             if let Ok(now) = control.app_status(cell).await
-                && now.health.state == "degraded"
+                && now.health.state() == HealthState::Degraded
             {
-                crate::say::warning(super::status::verdict(&now));
+                crate::say::warning(bocage_client::status::verdict(&now));
             }
         }
         Ok((applied, release))

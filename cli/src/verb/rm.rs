@@ -1,38 +1,31 @@
 //! `bocage rm APP`: deletes an app or a bucket, or erases it at once.
 
-use std::time::{Duration, Instant};
-
-use bocage_node::{
-    control::{
-        api::{AppStatus, Applied},
-        deleted::{DeletedApp, DeletedCopy},
-    },
-    hosting::buckets::Status,
-    settings::wall,
+use bocage_api::{
+    app::Applied,
+    deleted::{DeletedApp, DeletedCopy},
+    time::wall,
+    words::{AppKind, Code},
+};
+use bocage_client::{
+    authority::Owned,
+    confirm::{self, Answer},
+    control::Control,
+    deleted,
+    deletion::{TOO_OLD, confirmations, part, prepare, removable_buckets, submit},
+    failure::{Exit, Failure},
+    group::Group,
+    invocation::Invocation,
+    old_nodes,
+    regroup::removal,
 };
 use bocage_protocol::{
-    cell::{REMOVAL_GRACE, TenantAction, rollout::Intent, state::RULES_OF_DELETION},
+    cell::{REMOVAL_GRACE, state::RULES_OF_DELETION},
     id::{CellId, TenantId},
 };
 use clap::Args;
 use serde::Serialize;
 
-use crate::{
-    authority::{self, Owned},
-    confirm::{self, Answer},
-    control::Control,
-    deleted,
-    failure::{Exit, Failure},
-    group::{Group, removal},
-    invocation::Invocation,
-    say,
-    tenant::Tenant,
-};
-
-/// The wait for an app's nodes to confirm a purge.
-const CONFIRMATIONS_MAX: Duration = Duration::from_secs(10);
-const TOO_OLD: &str = "Some of its nodes are too old to keep a deleted app: they erase volumes and objects at once, \
-                       and the rest after 7 days. You may not be able to undelete it.";
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Rm {
@@ -72,8 +65,9 @@ impl Rm {
         let control = at.control(&tenant)?;
         let cell = self.find(&control, tenant.id()).await?;
         let status = control.app_status(cell).await?;
-        let (app, is_bucket, is_live) = (status.app.clone(), status.kind == "bucket", status.removed_ms.is_none());
-        let is_kept = status.cells.iter().all(|cell| cell.rules >= RULES_OF_DELETION);
+        let (app, is_bucket, is_live) =
+            (status.app.clone(), status.kind() == AppKind::Bucket, status.removed_ms.is_none());
+        let is_kept = old_nodes::has_rules(&status, RULES_OF_DELETION);
         if only_bucket && !is_bucket {
             return Err(Failure::new(Exit::NotFound, "not-found", format!("you have no bucket {app:?}"))
                 .next("see `bocage bucket list` and `bocage apps --deleted`"));
@@ -81,7 +75,7 @@ impl Rm {
         if self.purge && !is_kept {
             return Err(Failure::new(
                 Exit::Conflict,
-                "too-old",
+                Code::TooOld,
                 format!("some nodes of {app} are too old to purge it"),
             )
             .next("ask their operators to upgrade, or delete it without --purge"));
@@ -108,7 +102,7 @@ impl Rm {
         let kept_until_ms = (is_kept && !self.purge).then(|| (wall() + REMOVAL_GRACE).0);
         let applied = submit(&control, &tenant, cell, self.purge).await?;
         if is_live {
-            super::billing::books::keep_final(&control, tenant.id(), &app).await;
+            bocage_client::billing::books::keep_final(&control, tenant.id(), &app).await;
         }
         let nodes = if self.purge { confirmations(&control, cell).await } else { Vec::new() };
         let removed = Removed { applied, app, cell, buckets, parts, purged: self.purge, kept_until_ms, nodes };
@@ -155,82 +149,6 @@ impl Rm {
         Err(Failure::new(Exit::Usage, "unconfirmed", format!("{problem}; nothing was changed"))
             .next(format!("to skip confirmation: bocage rm {app} --yes{flag}")))
     }
-}
-
-/// Erases an app without any output. Nodes that are too old for that only delete it.
-pub(crate) async fn purge(control: &Control, tenant: &Tenant, cell: CellId) -> Result<(), Failure> {
-    submit(control, tenant, cell, true).await.map(drop)
-}
-
-/// Deletes a tier without any output.
-pub(crate) async fn part(app: &Owned, purges: bool) -> Result<(), Failure> {
-    let Owned { control, tenant, cell } = app;
-    let status = control.app_status(*cell).await?;
-    if status.removed_ms.is_some() {
-        return submit(control, tenant, *cell, purges).await.map(drop);
-    }
-    prepare(app, &status).await?;
-    submit(control, tenant, *cell, purges).await?;
-    super::billing::books::keep_final(control, tenant.id(), &status.app).await;
-    Ok(())
-}
-
-async fn submit(control: &Control, tenant: &Tenant, cell: CellId, purges: bool) -> Result<Applied, Failure> {
-    let mut intent = Intent::default();
-    intent.purges = purges;
-    control.submit(cell, &tenant.change(Some(cell), TenantAction::Remove, intent)).await
-}
-
-async fn prepare(owned: &Owned, status: &AppStatus) -> Result<(), Failure> {
-    let Owned { control, tenant, cell } = owned;
-    // Other nodes find a deleted app only through its tenant's claim.
-    if matches!(owned.authority().await, Ok(None)) {
-        authority::claim(control, tenant, *cell, status).await;
-    }
-    // The link belongs to the cell that answers for the name.
-    if status.kind == "bucket" && control.cell_of(tenant.id(), &status.app).await? == *cell {
-        Box::pin(super::bucket::Account { control, tenant }.unlink(&status.app)).await?;
-    }
-    Ok(())
-}
-
-/// The cell refuses a locked bucket too, but by then the tenant-wide keys would have lost it.
-async fn removable_buckets(
-    control: &Control,
-    cell: CellId,
-    app: &str,
-    knows_locks: bool,
-) -> Result<Vec<String>, Failure> {
-    let path = format!("/v1/cells/{cell}/buckets");
-    let buckets = match control.get::<Status>(&path).await {
-        Err(erased) if erased.exit == Exit::NotFound => Vec::new(),
-        status => status?.buckets,
-    };
-    if buckets.iter().any(|it| it.object_lock) {
-        if !knows_locks {
-            let what = format!("{app} uses object lock, and some of its nodes are too old to check for locked objects");
-            return Err(Failure::new(Exit::Conflict, "too-old", what).next("ask their operators to upgrade"));
-        }
-        let lock: Option<String> = control.get(&format!("{path}/lock")).await.map_err(authority::explain_old_node)?;
-        if let Some(lock) = lock {
-            return Err(Failure::new(
-                Exit::Conflict,
-                "locked",
-                format!("cannot delete {app}: {}", say::printable(&lock)),
-            )
-            .next("delete it after that time, when its last lock ends"));
-        }
-    }
-    Ok(buckets.into_iter().map(|it| it.bucket).collect())
-}
-
-async fn confirmations(control: &Control, cell: CellId) -> Vec<DeletedCopy> {
-    let (began, mut nodes) = (Instant::now(), Vec::<DeletedCopy>::new());
-    while (nodes.is_empty() || nodes.iter().any(|it| it.erased_ms.is_none())) && began.elapsed() < CONFIRMATIONS_MAX {
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        nodes = control.probe(&format!("/v1/cells/{cell}/deletion")).await.map_or(nodes, |it: DeletedApp| it.nodes);
-    }
-    nodes
 }
 
 impl Removed {

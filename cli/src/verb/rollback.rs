@@ -1,23 +1,27 @@
 //! `bocage rollback APP`: an earlier release becomes current again, under a new number.
-use bocage_node::control::{
-    api::{AppStatus, Applied, Release},
+use bocage_api::{
+    app::{AppStatus, Applied, Release},
     rollout::{FullStatus, Rollout},
+    words::{AppKind, Code},
+};
+use bocage_client::{
+    authority::Owned,
+    control::Control,
+    deployment::roll_back,
+    failure::{Exit, Failure},
+    group::Group,
+    invocation::Invocation,
+    old_nodes,
+    status::newest_served,
+    tenant::Tenant,
 };
 use bocage_protocol::{
-    cell::{TenantAction, rollout::Intent, state::RULES_OF_ROLLOUTS},
+    cell::{TenantAction, state::RULES_OF_ROLLOUTS},
     id::CellId,
 };
 use clap::Args;
 
-use crate::{
-    authority::Owned,
-    control::Control,
-    failure::{Exit, Failure},
-    group::Group,
-    invocation::Invocation,
-    say,
-    tenant::Tenant,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Rollback {
@@ -88,11 +92,11 @@ impl Rollback {
         }
         let applied = match &group {
             Some(group) => Box::pin(group.roll_back(to)).await?,
-            None => submit(&app, to).await?,
+            None => roll_back(&app, to).await?,
         };
-        super::status::tell_of_a_move(&control, cell).await;
+        bocage_client::status::tell_of_a_move(&control, cell).await;
         if !self.no_wait {
-            super::deploy::until_running(&control, cell, applied.number).await?;
+            bocage_client::deployment::until_running(&control, cell, applied.number).await?;
         }
         super::volumes::warn_of_unmounted(&control, cell, &self.app).await;
         at.say.done(&applied, format!("Rolled {} back to release {to}, as release {}.", self.app, applied.number));
@@ -110,7 +114,7 @@ impl Rollback {
             "release {failed} did not start, and was rolled back already. To go back further, add --to N"
         ));
         if !self.no_wait {
-            super::deploy::until_running(control, cell, number).await?;
+            bocage_client::deployment::until_running(control, cell, number).await?;
         }
         let applied = Applied { index: 0, outcome: "released".into(), number };
         control.say.done(&applied, format!("{app} stays on release {to}, as release {number}."));
@@ -118,30 +122,11 @@ impl Rollback {
     }
 }
 
-/// A restored app's first release has no instances, because it waited for its data. A rollback to it keeps the scale.
-pub(crate) async fn submit(app: &Owned, to: u64) -> Result<Applied, Failure> {
-    let Owned { control, tenant, cell } = app;
-    let AppStatus { scale_min: min, scale_max: max, app: name, .. } = control.app_status(*cell).await?;
-    let applied =
-        control.submit(*cell, &tenant.change(Some(*cell), TenantAction::Rollback { to }, Intent::default())).await?;
-    if max > 0 && control.app_status(*cell).await?.scale_max == 0 {
-        app.submit(TenantAction::Scale { min, max }).await.map_err(|it| {
-            Failure::new(Exit::Partial, &it.code, format!("release {to} has stopped {name}: {}", it.what))
-                .next(format!("start it: bocage scale {name} --min {min} --max {max}"))
-        })?;
-    }
-    Ok(applied)
-}
-
 /// The release before the one that runs, which may have been gone back to. Releases may differ in their settings alone.
 fn before(releases: &[Release]) -> Option<u64> {
     let current = releases.iter().find(|release| release.current)?;
     let runs = current.rolled_back_to.unwrap_or(current.number);
     releases.iter().map(|release| release.number).filter(|number| *number < runs).max()
-}
-
-pub(super) fn newest_served(status: &AppStatus) -> Option<u64> {
-    status.instances.iter().filter_map(|it| it.release).max()
 }
 
 /// Undoes a release whose containers do not start, in a cell whose rules are too old to do that itself.
@@ -156,14 +141,14 @@ pub(super) async fn undo(
     failure: Failure,
 ) -> Failure {
     let Ok(status) = control.app_status(cell).await else { return failure };
-    if status.cells.iter().any(|it| it.rules >= RULES_OF_ROLLOUTS) {
+    if old_nodes::has_rules(&status, RULES_OF_ROLLOUTS) {
         return failure;
     }
     let is_current = status.releases.iter().any(|it| it.current && it.number == release);
     let serving = newest_served(&status).or(previous);
-    let Some(to) =
-        serving.filter(|to| is_current && *to < release && status.kind == "container" && failure.code == "not-running")
-    else {
+    let Some(to) = serving.filter(|to| {
+        is_current && *to < release && status.kind() == AppKind::Container && failure.code() == Code::NotRunning
+    }) else {
         return failure;
     };
     match control.submit(cell, &tenant.command(Some(cell), TenantAction::Rollback { to })).await {

@@ -1,21 +1,22 @@
 //! `bocage scale APP`: how many instances run, from now on and without a new release.
-use bocage_node::control::{
-    api::{Applied, Instance},
+use bocage_api::{
+    app::{Applied, Instance},
     rollout::{Contents, FullStatus},
+    words::AppKind,
 };
-use bocage_protocol::{cell::TenantAction, id::CellId};
-use clap::Args;
-
-use super::status;
-use crate::{
+use bocage_client::{
     authority::Owned,
     control::Control,
     failure::{Exit, Failure},
     group::{Group, Member},
     invocation::Invocation,
-    say,
-    startup::{self, Goal, Outcome},
+    rollout::{self, Outcome},
+    status,
 };
+use bocage_protocol::{cell::TenantAction, id::CellId};
+use clap::Args;
+
+use crate::say::{self, Results as _};
 
 #[derive(Clone, Copy, Debug, Args)]
 #[group(required = true, multiple = true, id = "bounds")]
@@ -110,7 +111,8 @@ impl Scale {
     ) -> Result<Applied, Failure> {
         let FullStatus { status: now, rollout, .. } = control.full_status(cell).await?;
         let min = bounds.min.unwrap_or(now.scale_min);
-        let max = bounds.max.unwrap_or(if now.kind == "container" { now.scale_max.max(min) } else { now.scale_max });
+        let max =
+            bounds.max.unwrap_or(if now.kind() == AppKind::Container { now.scale_max.max(min) } else { now.scale_max });
         if min > max {
             return Err(Failure::new(Exit::Usage, "bounds", format!("min ({min}) is greater than max ({max})"))
                 .next("lower --min, or raise --max"));
@@ -123,7 +125,7 @@ impl Scale {
         let parks = min == 0 && max > 0;
         if !self.detach && parks && now.scaling.is_some() && !now.instances.iter().any(Instance::serves) {
             let release = now.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
-            super::deploy::until_running(control, cell, release).await?;
+            bocage_client::deployment::until_running(control, cell, release).await?;
         }
         // A change that was made while the app was stopped is only tried now.
         if let Some(pending) = rollout.filter(|it| it.can_revert)
@@ -151,7 +153,7 @@ impl Scale {
 
 /// Waits until so many run at home, for as long as more come.
 async fn until_grown(control: &Control, cell: CellId, wanted: usize) -> Result<(), Failure> {
-    let Outcome { status, failure } = startup::wait(control, cell, Goal::AtHome(wanted)).await?;
+    let Outcome { status, failure } = rollout::until_scaled(control, cell, wanted).await?;
     let Some(why) = failure else { return Ok(()) };
     let running = status::running_at_home(&status);
     let what = format!("the limits are set, but only {running} of {wanted} home instances are running: {why}");

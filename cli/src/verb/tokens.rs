@@ -2,10 +2,18 @@
 
 use std::time::Duration;
 
-use bocage_node::{
+use bocage_api::{
+    access::to_text,
     keyfile::{KeyFile, Kind},
-    public::invites::to_text,
-    settings::wall,
+    time::wall,
+};
+use bocage_client::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    group::{Group, Member},
+    invocation::Invocation,
+    logins::{self, TOKEN_PREFIX, Token},
+    old_nodes,
 };
 use bocage_protocol::{
     cell::{self, AuthorityAction, Delegation, TokenRole, state::RULES_OF_INTEGRITY},
@@ -15,14 +23,7 @@ use bocage_protocol::{
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use crate::{
-    authority::{self, Owned},
-    failure::{Exit, Failure},
-    group::{Group, Member},
-    invocation::Invocation,
-    logins::{self, TOKEN_PREFIX, Token},
-    say,
-};
+use crate::say::{self, Results as _};
 
 const NAME_BYTES_MAX: usize = 100;
 const LIFETIME_MAX: Duration = Duration::from_hours(3_650 * 24);
@@ -88,10 +89,8 @@ async fn create(
         return Err(Failure::new(Exit::Usage, "token", what));
     }
     let owned = Owned::find(at, app).await?;
-    if role.is_some()
-        && owned.control.app_status(owned.cell).await?.cells.iter().any(|it| it.rules < RULES_OF_INTEGRITY)
-    {
-        return Err(authority::too_old());
+    if role.is_some() && !old_nodes::has_rules(&owned.control.app_status(owned.cell).await?, RULES_OF_INTEGRITY) {
+        return Err(old_nodes::too_old());
     }
     let (tenant, mesh) = (&owned.tenant, owned.control.status().await?.mesh);
     let keys = KeyFile::generate(Kind::Tenant, &name, wall()).keys;

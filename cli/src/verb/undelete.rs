@@ -1,21 +1,19 @@
 //! `bocage undelete APP`: copies a deleted app or bucket into a new one, or brings back a deleted volume.
 
-use bocage_node::control::deleted::DeletedApp;
-use clap::Args;
-use serde_json::json;
-
-use super::{
-    backups,
-    volumes::{Replica, Wanted},
-};
-use crate::{
+use bocage_api::deleted::DeletedApp;
+use bocage_client::{
     authority::Owned,
     deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
     restore::{self, Source},
-    say,
+    volumes::{choice::Wanted, replica::Replica},
 };
+use clap::Args;
+use serde_json::json;
+
+use super::backups;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -65,7 +63,7 @@ impl Undelete {
         let live =
             Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, resume)).await?;
         let copy = Owned::new(&control, &tenant, live.cell.parse().expect("a node names cells by their ids"));
-        Box::pin(crate::group::removal::revive_all(&copy, &self.placement)).await?;
+        Box::pin(bocage_client::regroup::removal::revive_all(&copy, &self.placement)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(
             "The deleted copy stays until it expires. To erase it now: bocage rm {} --purge",

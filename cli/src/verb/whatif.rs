@@ -2,9 +2,15 @@
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use bocage_node::control::{
-    api::App,
-    sovereignty::{Availability, Fault, Forecast, MeshNode, MeshStatus, Side},
+use bocage_api::{
+    app::App,
+    shares::{MeshNode, MeshStatus},
+    whatif::{Availability, Fault, Forecast, Side},
+};
+use bocage_client::{
+    control::{Control, encode},
+    failure::{Exit, Failure},
+    invocation::Invocation,
 };
 use bocage_protocol::{
     quantity::Region,
@@ -15,12 +21,7 @@ use futures::{StreamExt as _, stream};
 use serde_json::json;
 
 use super::mesh::status::{fetch, find_operator};
-use crate::{
-    control::{Control, encode},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 /// Apps that are examined at once.
 const FORECASTS_MAX: usize = 8;

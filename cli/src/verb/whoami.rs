@@ -1,10 +1,11 @@
 //! `bocage whoami`: in whose name commands are signed, and which node is asked.
 use std::process::ExitCode;
 
+use bocage_client::{failure::Failure, invocation::Invocation, target::Target};
 use clap::Args;
 use serde_json::json;
 
-use crate::{failure::Failure, invocation::Invocation, say, target::Target};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Whoami {}

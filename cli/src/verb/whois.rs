@@ -1,16 +1,16 @@
 //! `bocage whois`: who answers for a hostname.
 
-use bocage_node::contracts::{self, Contact};
-use clap::Args;
-
-use super::offer::Whose;
-use crate::{
-    authority::explain_old_node,
+use bocage_api::contracts::Contact;
+use bocage_client::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
-    say,
+    old_nodes::explain_old_node,
+    whose::Whose,
 };
+use clap::Args;
+
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Whois {
@@ -32,11 +32,11 @@ impl Whois {
     }
 }
 
-pub(super) async fn find_app(control: &Control, typed: &str) -> Result<contracts::Whois, Failure> {
+pub(super) async fn find_app(control: &Control, typed: &str) -> Result<bocage_api::contracts::Whois, Failure> {
     look_up(control, typed, true).await
 }
 
-async fn look_up(control: &Control, typed: &str, is_brief: bool) -> Result<contracts::Whois, Failure> {
+async fn look_up(control: &Control, typed: &str, is_brief: bool) -> Result<bocage_api::contracts::Whois, Failure> {
     let host = hostname(typed).ok_or_else(|| {
         Failure::new(Exit::Usage, "hostname", format!("{typed:?} contains no hostname"))
             .next("pass one such as shop.example.org")
@@ -54,7 +54,7 @@ fn hostname(typed: &str) -> Option<String> {
     Some(reqwest::Url::parse(&format!("http://{rest}")).ok()?.domain()?.trim_end_matches('.').to_owned())
 }
 
-fn shown(found: &contracts::Whois) -> String {
+fn shown(found: &bocage_api::contracts::Whois) -> String {
     let contact = |it: &Contact| {
         [&it.operator[..], &it.legal_name, &it.email]
             .into_iter()

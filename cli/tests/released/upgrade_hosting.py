@@ -155,6 +155,10 @@ class HostingTrial(Trial):
         for app in ("ticker", "notes", "pages"):
             need(self.rules(app) >= self.rules("copy"), f"{app} keeps an old state machine version")
 
+    def has_reserve(self) -> None:
+        failover = self.json(self.new, "status", "notes")["failover"]
+        need(failover["reserved"], f"the volume's app has no reserve: {failover}")
+
     def fail_a_deploy(self, binary: str) -> None:
         """The release to return to was deployed before the upgrade."""
         file = self.work / "broken.toml"
@@ -170,6 +174,7 @@ class HostingTrial(Trial):
         self.soon(self.has_newest_rules)
         self.await_ticks(self.ticks())
         self.soon(self.has_newest_rules)
+        self.soon(self.has_reserve)
         self.write()
         self.step("a broken deploy fails with either CLI, and is undone")
         for binary in (self.new, self.old):

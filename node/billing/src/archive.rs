@@ -2,9 +2,8 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs,
     io::{self, Write as _},
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
@@ -172,10 +171,10 @@ fn children(directory: &Path) -> Result<Vec<PathBuf>, Error> {
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let directory = path.parent().expect("it is in an archive");
     let created = directory.ancestors().take_while(|it| !it.exists()).count();
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    bocage_system::create_private_directory(directory)?;
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
     file.write_all(bytes)?;
     file.as_file().sync_all()?;
     file.persist(path)?;
-    directory.canonicalize()?.ancestors().take(created + 1).try_for_each(|it| File::open(it)?.sync_all())
+    directory.canonicalize()?.ancestors().take(created + 1).try_for_each(bocage_system::sync)
 }

@@ -5,6 +5,10 @@ use std::{fmt, io};
 use bocage_workload::{App, Options};
 use serde::{Deserialize, Serialize};
 
+pub use bocage_formats::exec::Exec;
+
+pub use bocage_formats::services::{ScratchUse, ServiceReport, ServiceState, ServiceStatus};
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Info {
     /// As OCI spells it: `amd64`, `arm64`.
@@ -108,69 +112,12 @@ pub struct PodReport {
     pub written_bytes: u64,
 }
 
-/// A [`ServiceStatus`] with what only newer runners report.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ServiceReport {
-    #[serde(flatten)]
-    pub status: ServiceStatus,
-    /// Why its health check fails, if it keeps running nonetheless.
-    pub unhealthy: Option<String>,
-    /// Present if it has written much there.
-    pub outside_volumes: Option<ScratchUse>,
-}
-
-/// What a service has written outside volumes, without temporary files, caches and logs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ScratchUse {
-    pub bytes: u64,
-    /// The deepest directory that holds most of it, unless that is the root.
-    pub directory: Option<String>,
-}
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct OutOfMemory {
     /// Rises when the kernel has killed any of the service's processes.
     pub count: u32,
     pub limit_bytes: u64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceStatus {
-    pub name: String,
-    pub state: ServiceState,
-    pub restarts: u32,
-    /// Such as "exited with status 1".
-    pub last_exit: Option<String>,
-    /// Without inactive page cache. 0 on a rootless runner.
-    pub memory_bytes: u64,
-    /// Over all restarts. 0 on a rootless runner.
-    pub cpu_micros: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ServiceState {
-    /// For its dependencies or the release command.
-    #[default]
-    Waiting,
-    /// Running, but not yet healthy.
-    Starting,
-    Running,
-    Restarting,
-    /// It exited with status 0 and is not restarted.
-    Completed,
-    /// It failed and is not restarted.
-    Failed,
-    Stopped,
-}
-
-impl fmt::Display for ServiceState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&format!("{self:?}").to_lowercase())
-    }
 }
 
 /// The bytes on a pod's outbound connections.
@@ -191,19 +138,6 @@ pub struct Line {
     pub service: String,
     pub stderr: bool,
     pub text: String,
-}
-
-/// A command to run in a running service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Exec {
-    /// `None`: the ingress service, or else the only one.
-    pub service: Option<String>,
-    pub command: Vec<String>,
-    /// `None`: the service's.
-    pub user: Option<String>,
-    /// Allocates a terminal with these columns and rows.
-    pub tty: Option<(u16, u16)>,
 }
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;

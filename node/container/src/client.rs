@@ -1,23 +1,28 @@
 //! The daemon's side. Each call is one connection, so a restarted runner needs no reconnection.
 
-use std::collections::BTreeMap;
-use std::io;
-use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    io,
+    os::fd::OwnedFd,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
+use bocage_formats::fill;
 use bocage_workload::{Digest, Layer};
 use futures::stream::{self, BoxStream, StreamExt};
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
+    net::{TcpStream, UnixStream},
+};
 
-use crate::api::Context;
-use crate::wire::{self, Request, ShortPath};
 use crate::{
     Error, ErrorKind, Exec, Features, Info, Launch, Line, PodSpec, PodStatus, Result, ScratchUse, ServiceReport,
     ServiceStatus,
+    api::Context,
+    wire::{self, Request, ShortPath},
 };
 
 /// A list of services does without their use of scratch space if measuring it takes longer.
@@ -156,10 +161,12 @@ impl Client {
         };
         let measured = tokio::time::timeout(MEASURE_MAX, self.call(Request::ScratchUse { pod: pod.into() })).await;
         let mut written: BTreeMap<String, ScratchUse> = measured.ok().and_then(Result::ok).unwrap_or_default();
-        let service = |status: ServiceStatus| ServiceReport {
-            unhealthy: report.unhealthy.remove(&status.name),
-            outside_volumes: written.remove(&status.name),
-            status,
+        let service = |status: ServiceStatus| {
+            fill!(ServiceReport {
+                unhealthy: report.unhealthy.remove(&status.name),
+                outside_volumes: written.remove(&status.name),
+                status,
+            })
         };
         Ok(report.status.services.into_iter().map(service).collect())
     }

@@ -7,7 +7,6 @@ mod api;
 mod client;
 mod direct;
 mod config;
-pub mod exec;
 mod redact;
 mod volumes;
 mod wire;
@@ -35,3 +34,8 @@ pub use net::buckets::{BUCKET_HOST, has_bucket};
 pub use net::private::PrivateName;
 pub use server::serve;
 pub use volumes::{Attached, Volumes};
+
+/// The stream of an `exec` session.
+pub mod exec {
+    pub use bocage_formats::exec::{Frame, PAYLOAD_BYTES_MAX};
+}

@@ -28,8 +28,8 @@ pub use customer::{CustomerView, State};
 pub use details::Details;
 pub use provider::Provider;
 
-/// Begins the text of a tenant's invite.
-pub const INVITE_PREFIX: &str = "bocage-tenant-1.";
+pub use bocage_api::access::INVITE_PREFIX;
+
 /// A form or an API request.
 const BODY_BYTES_MAX: usize = 16 << 10;
 

@@ -27,6 +27,9 @@ pub struct CustomerSettings {
     /// Where customers get the CLI.
     #[serde(deserialize_with = "url")]
     pub(crate) download: String,
+    /// A copy of a release, from which customers install the client.
+    #[serde(deserialize_with = "directory_url")]
+    releases: String,
     #[serde(deserialize_with = "lifetime")]
     pub(crate) invite_expires: Duration,
     #[serde(deserialize_with = "count")]
@@ -57,6 +60,7 @@ impl Default for CustomerSettings {
             signup: Signup::Off,
             terms: String::new(),
             download: String::new(),
+            releases: String::new(),
             invite_expires: Duration::from_hours(7 * 24),
             signups_per_hour: 60,
             signups_per_network: 5,
@@ -83,6 +87,12 @@ impl CustomerSettings {
         Err(format!("customers.signup also needs {}", missing.join(", ")))
     }
 
+    /// The command that installs the client, if the hoster has named a release.
+    pub(crate) fn install_command(&self) -> Option<String> {
+        let url = &self.releases;
+        (!url.is_empty()).then(|| format!("curl -fsSL {url}/install.sh | sh -s -- {url}"))
+    }
+
     #[must_use]
     pub fn trial(&self) -> Trial {
         let mut trial = Trial::default();
@@ -104,6 +114,20 @@ fn url<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     quantity::deserialize(d, |text| match text.trim().parse::<Uri>() {
         Ok(url) if matches!(url.scheme_str(), Some("http" | "https")) => Ok(text.trim().to_owned()),
         _ => Err(format!("{text:?} is not a web address: write one such as \"https://example.org/terms\"")),
+    })
+}
+
+/// Customers run a script from it, and paste it into a shell.
+fn directory_url<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
+    quantity::deserialize(d, |text| {
+        let url = text.trim().trim_end_matches("/install.sh").trim_end_matches('/');
+        let is_plain = url.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~:/%+@".contains(&byte));
+        if is_plain && url.parse::<Uri>().is_ok_and(|url| url.scheme_str() == Some("https")) {
+            return Ok(url.to_owned());
+        }
+        Err(format!(
+            "{text:?} is not the HTTPS address of a directory: write one such as \"https://example.org/bocage\""
+        ))
     })
 }
 

@@ -47,6 +47,9 @@ pub(crate) fn invite(config: &Config, invite: &Invite) -> Text {
 }
 
 fn installation(config: &Config) -> String {
+    if let Some(command) = config.customers.install_command() {
+        return format!("Install the bocage command on your computer. On Windows, run this in Git Bash.\n\n{command}");
+    }
     match &config.customers.download[..] {
         "" => "Install the bocage command on your computer. If you need a copy, reply to this mail.".into(),
         url => format!("Install the bocage command on your computer, from {url}"),

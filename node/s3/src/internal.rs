@@ -1,3 +1,3 @@
 //! For Bocage's own crates. It may change in any release.
 
-pub use crate::archive::missing::{Missing, watch_for_missing};
+pub use bocage_formats::missing::{Missing, watch_for_missing};

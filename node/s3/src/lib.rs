@@ -22,7 +22,6 @@ mod checksum;
 mod cipher;
 mod lifecycle;
 mod action;
-mod rights;
 mod policy;
 mod status;
 mod planted;
@@ -34,12 +33,12 @@ pub mod internal;
 mod tests;
 
 pub use api::{Body, Credential, Endpoint, REGION, access_key_id, error_response, peek_form};
+pub use bocage_formats::rights::{Right, Rights};
 pub use cell::{Cell, Members, Node, Row, Value};
 pub use error::{Error, Result};
 pub use gateway::{Filling, Gateway, INDEX_BYTES_MAX, Limits};
 pub use model::FORMAT as INDEX_FORMAT;
 pub use replica::{Health, Replica, Snapshot};
-pub use rights::{Right, Rights};
 pub use s3s::path::check_bucket_name as is_bucket_name;
 pub use status::{Summary, summarise};
 pub use wire::{Backend, Call, Data, MESSAGE_BYTES_MAX, Message, Reply};
@@ -56,7 +55,7 @@ pub fn fuzz(bytes: &[u8]) -> bool {
         cipher::Coding::of(Some(&String::from_utf8_lossy(bytes)), None).is_ok(),
         api::fuzz(bytes),
         archive::is_record(bytes),
-        archive::missing::Scanner::default().feed(bytes).is_some(),
+        bocage_formats::missing::Scanner::default().feed(bytes).is_some(),
         replica::is_history(bytes),
         wire::decode::<shards::ShardMessage>(bytes).is_ok(),
         shards::Segment::decode(bytes).is_some_and(|it| it.piece(it.chunks().len() - 1).is_some()),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use bocage_formats::fill;
 
 use crate::{
     Cell, INDEX_BYTES_MAX, Result, Row,
@@ -11,27 +11,7 @@ use crate::{
     policy::Policy,
 };
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Summary {
-    pub bucket: String,
-    pub created_ms: u64,
-    /// Including old versions and delete markers.
-    pub objects: u64,
-    /// Including the parts of open uploads.
-    pub bytes: u64,
-    /// The rows of the whole cell that are in its memory.
-    pub index_bytes: u64,
-    pub index_limit_bytes: u64,
-    /// The rows that have moved to disk, which have no limit of their own.
-    #[serde(default)]
-    pub index_disk_bytes: u64,
-    /// `off`, `enabled` or `suspended`.
-    pub versioning: String,
-    /// By its policy or ACL. Single objects may be public regardless.
-    pub public: bool,
-    pub object_lock: bool,
-}
+pub use bocage_formats::bucket::Summary;
 
 /// The cell's buckets whose names start with `prefix`.
 pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>> {
@@ -41,7 +21,7 @@ pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>
     let (mut buckets, mut all) = (client.scan(Row::bucket(prefix), None), Vec::new());
     while let Some((name, bucket)) = buckets.next::<Bucket>().await? {
         let Usage { objects, bytes } = client.get(Row::usage(&name)).await?.unwrap_or_default();
-        all.push(Summary {
+        all.push(fill!(Summary {
             created_ms: bucket.created_ms,
             objects,
             bytes,
@@ -52,7 +32,7 @@ pub async fn summarise(cell: Arc<dyn Cell>, prefix: &str) -> Result<Vec<Summary>
             public: Policy::of(&name, &bucket)?.exposes(&bucket),
             object_lock: bucket.has_lock(),
             bucket: name,
-        });
+        }));
     }
     Ok(all)
 }

@@ -3,8 +3,6 @@
 //! `parts` reads an app as a few streams, for backups, exports and copies. `upload` sends them to the tenant's
 //! repository when the protocol's controllers say so, and `operation` loads them into an app.
 
-pub mod format;
-pub(crate) mod settings;
 mod parts;
 mod upload;
 pub(crate) mod operation;
@@ -29,6 +27,8 @@ use bocage_volume::GroupId;
 use tokio::sync::Semaphore;
 
 use crate::{apps::Host, content::Contents, outbound::Outbound, public::certificates::reseal, workloads::Workloads};
+
+pub use bocage_api::backup_format as format;
 
 /// Backups that one node uploads at once, and as many batches of changes and restores. Others wait.
 const UPLOADS_MAX: usize = 8;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use bocage_api::settings::Settings;
 use bocage_backup::{Error, Kind, Pruned, Repository, Retention, Writer, internal::continuing};
+use bocage_formats::fill;
 use bocage_protocol::{
     app::{
         self,
@@ -19,7 +21,6 @@ use tokio::time::{sleep, timeout};
 use super::{
     Backups,
     format::{Access, EXTRAS, Extras, Label, OBJECTS, RELEASE, STATE, VOLUMES},
-    settings::Settings,
 };
 use crate::{apps::Executor, history::record_incident, public::certificates::unseal, runtime::BoxError, sealing, time};
 
@@ -160,11 +161,11 @@ impl Backups {
             if is_full { writer.begin_full(app.cell.0).await? } else { writer.begin(Kind::Backup, app.cell.0).await? };
         let (mut taken, state) = (time::now(), self.state(app).await?);
         let secrets = sealing::open_all(&state.secrets, &self.host.apps.keys)?;
-        let extras = Extras {
+        let extras = fill!(Extras {
             secrets: secrets.into_iter().map(|(name, value)| (name, value.into())).collect(),
             domains: app.authority.iter().flat_map(|it| it.domains.keys()).cloned().collect(),
             settings: Some(Settings::of(app)),
-        };
+        });
         // The data comes first, so that it is of the same moment as the state.
         let mut span = None;
         if state.release.policy.is_bucket() {
@@ -202,7 +203,7 @@ impl Backups {
 fn label(app: &Description, volumes: Option<Span>) -> Vec<u8> {
     let kind = app::Kind::of_app(app).name().into();
     let current = app.releases.iter().find(|release| release.number == app.current);
-    let label = Label {
+    let label = fill!(Label {
         app: app.app.clone(),
         kind,
         release: app.current,
@@ -210,7 +211,7 @@ fn label(app: &Description, volumes: Option<Span>) -> Vec<u8> {
         volumes,
         order: Some((app.line, app.applied)),
         deployed_ms: current.map(|release| release.deployed.0),
-    };
+    });
     codec::encode(&label).to_vec()
 }
 

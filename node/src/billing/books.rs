@@ -6,7 +6,8 @@ use std::{
 };
 
 use axum::body::{Body, Bytes};
-use bocage_billing::{Archive, Known, Report};
+use bocage_api::billing::{Page, Query};
+use bocage_billing::{Archive, Report};
 use bocage_protocol::{
     cell::{
         HostAction,
@@ -16,7 +17,7 @@ use bocage_protocol::{
     command::{Command, Reply},
     id::{CellId, NodeId, OperatorId, TenantId},
     identity::{Certified, NodeCertificate, Signed},
-    metering::{Estimate, Order},
+    metering::Order,
     refusal::{Code, Refusal},
     resources::Currency,
 };
@@ -37,36 +38,6 @@ const ANSWER_BYTES_MAX: usize = 32 << 20;
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Peers or cells that are asked at once.
 const ASKED_AT_ONCE: usize = 16;
-
-#[derive(Clone, Debug, Default, Encode, Decode)]
-pub struct Query {
-    #[n(0)]
-    pub tenant: Option<TenantId>,
-    #[n(1)]
-    pub month: Option<Month>,
-    /// Statements to leave out.
-    #[n(2)]
-    pub known: Known,
-    /// Asks these cells for a statement now.
-    #[n(3)]
-    pub sign: BTreeSet<CellId>,
-    /// Limits the estimates to the app of this name.
-    #[n(4)]
-    pub app: Option<String>,
-}
-
-#[derive(Debug, Default, Encode, Decode)]
-pub struct Page {
-    #[n(0)]
-    pub statements: Vec<Attested>,
-    #[n(1)]
-    pub has_more: bool,
-    #[n(2)]
-    pub estimates: BTreeMap<CellId, Estimate>,
-    /// Why an app lacks an estimate, or a requested statement.
-    #[n(3)]
-    pub problems: BTreeMap<CellId, String>,
-}
 
 #[derive(Encode, Decode)]
 pub(crate) enum Call {

@@ -7,7 +7,6 @@ mod books;
 mod estimates;
 mod delivery;
 mod invoices;
-mod standing;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,10 +42,7 @@ use tokio::{
 use crate::{apps::Host, settings::Folder};
 
 pub(crate) use self::books::{Call, PEER_PATH};
-pub use self::{
-    books::{Page, Query},
-    standing::{Budget, Standing, Suspended, SuspensionNotice},
-};
+pub use bocage_api::billing::{Budget, Page, Query, Standing, Suspended, SuspensionNotice};
 
 const RETRY: Duration = Duration::from_secs(2);
 

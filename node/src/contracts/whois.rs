@@ -2,52 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use bocage_formats::fill;
 use bocage_protocol::{
     app::contract::hold,
     cell::Description,
     command::Command,
-    id::{CellId, NodeId, OperatorId, TenantId},
+    id::{NodeId, OperatorId, TenantId},
     refusal::{Code, Refusal},
 };
 use bocage_task::blocking;
 use futures::future::{OptionFuture, join_all};
 use minicbor::{Decode, Encode};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{Contracts, peers::Call};
 use crate::settings::Hosting;
 
+pub use bocage_api::contracts::{Contact, Whois};
+
 /// Hosting operators that one lookup lists.
 const LISTED_MAX: usize = 64;
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Whois {
-    pub app: String,
-    #[schema(value_type = String)]
-    pub cell: CellId,
-    #[schema(value_type = String)]
-    pub tenant_id: TenantId,
-    /// False if the app's nodes were not asked, are unreachable or are too old. The remaining fields are then empty.
-    pub complete: bool,
-    pub billing_hoster: Option<Contact>,
-    /// The billing hoster can hold the app.
-    pub may_hold: bool,
-    pub held: bool,
-    pub operators: Vec<Contact>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Contact {
-    pub operator: String,
-    #[schema(value_type = String)]
-    pub operator_id: OperatorId,
-    /// From its `[billing]` settings. Empty if they are not set, or its node does not answer.
-    pub legal_name: String,
-    pub email: String,
-}
 
 /// An operator, one of its nodes and its name.
 type Party = (OperatorId, (NodeId, String));
@@ -83,7 +56,7 @@ impl Contracts {
             OptionFuture::from(hoster.map(|it| self.contact(it))),
             join_all(operators.into_iter().take(LISTED_MAX).map(|it| self.contact(it)))
         );
-        Ok(Whois {
+        Ok(fill!(Whois {
             app: route.app,
             cell: route.cell,
             tenant_id: route.tenant,
@@ -92,7 +65,7 @@ impl Contracts {
             may_hold,
             held: is_held,
             operators,
-        })
+        }))
     }
 
     /// Rejects a hold that no app would obey. An unreachable app may.
@@ -130,7 +103,7 @@ impl Contracts {
 
     async fn contact(&self, (operator_id, (node, operator)): Party) -> Contact {
         let (legal_name, email) = self.call(node, &Call::Contact).await.unwrap_or_default();
-        Contact { operator, operator_id, legal_name, email }
+        fill!(Contact { operator, operator_id, legal_name, email })
     }
 
     pub(super) async fn own_contact(&self) -> (String, String) {

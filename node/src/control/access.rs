@@ -35,12 +35,8 @@ use crate::{
     time,
 };
 
-/// Carries the tenant's pass.
-pub const PASS: HeaderName = HeaderName::from_static("bocage-pass");
-/// The request was not applied: fetch the endpoint's challenge and sign it again.
-pub const STALE_CHALLENGE: StatusCode = StatusCode::UNAUTHORIZED;
-/// The request was not applied, but another hoster's endpoint may accept it.
-pub const TRY_ELSEWHERE: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+pub use bocage_api::access::{PASS, STALE_CHALLENGE, TRY_ELSEWHERE};
+
 /// Connections to the public endpoint from one network.
 const PUBLIC_CONNECTIONS_PER_SOURCE_MAX: usize = 64;
 /// The only body that a tenant without a pass can send.

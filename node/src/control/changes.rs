@@ -10,6 +10,7 @@ use axum::{
     extract::{Path, Query, State},
     routing::get,
 };
+use bocage_formats::fill;
 use bocage_protocol::{
     cell::Description,
     codec,
@@ -17,12 +18,12 @@ use bocage_protocol::{
     id::CellId,
     refusal::Code,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tokio::{
     sync::{Semaphore, broadcast::Receiver},
     time::{Instant, sleep_until, timeout_at},
 };
-use utoipa::{IntoParams, OpenApi, ToSchema};
+use utoipa::{IntoParams, OpenApi};
 
 use super::{
     Control, events,
@@ -30,20 +31,12 @@ use super::{
     trees::Hosted,
 };
 
-/// The longest wait of one long poll. A node that forwards the request allows twice this.
-pub const LONG_POLL_MAX: Duration = Duration::from_secs(10);
+pub use bocage_api::changes::{LONG_POLL_MAX, Revision};
+
 /// Long polls that wait on one listener. Each forwarded one holds a stream of a link between nodes.
 const LONG_POLLS_MAX: usize = 32;
 /// Notifications within this time of each other cause one comparison.
 const COALESCE: Duration = Duration::from_millis(20);
-
-/// The result of a long poll.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Revision {
-    /// An opaque value to send with the next request. It equals the request's cursor if the wait timed out.
-    pub cursor: String,
-}
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -150,7 +143,7 @@ impl Wait {
         loop {
             let (cursor, now) = (current().await?, Instant::now());
             if self.cursor.as_ref() != Some(&cursor) || now >= deadline {
-                return Ok(Revision { cursor });
+                return Ok(fill!(Revision { cursor }));
             }
             let _slot = slots.try_acquire().map_err(|_| no(Code::Full, "too many requests are waiting: try again"))?;
             let _ = timeout_at(deadline, notified(&mut changes, cell)).await;

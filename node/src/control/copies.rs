@@ -1,104 +1,50 @@
 //! The copies of an app's volumes or of a bucket's objects, and their part in a recovery.
 
 use axum::{body::Bytes, extract::Path};
+use bocage_api::recover::Survey;
+use bocage_formats::fill;
 use bocage_protocol::{
     app::data::{self, Survivor, Testimony},
     attestation::Fault,
-    cell::{Member, Recovery, data::DataReport},
+    cell::Recovery,
     codec,
     id::{CellId, NodeId},
     refusal::Code,
     survey::Findings,
 };
 use futures::future::join_all;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{
     Local,
-    recover::Survey,
     routes::{No, no},
 };
-use crate::{history::health::View, workloads::Workloads};
+use crate::workloads::Workloads;
 
-/// One node's copy of an app's volumes, or of a bucket's objects.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct DataCopy {
-    pub node_id: String,
-    /// `current`, `behind`, `copying`, `failed`, `full`, or `unavailable` if the node's runner does not answer.
-    pub state: String,
-    pub problem: Option<String>,
-    /// The recovery epoch, term and index of the last entry in the volumes' log. Null without a whole copy.
-    pub position: Option<[u64; 3]>,
-    /// It has every write that was acknowledged before this time.
-    pub complete_until_ms: Option<u64>,
-    /// While it is `copying`.
-    pub copied_percent: u32,
-    pub stored_bytes: u64,
-    /// On the node's disk.
-    pub free_bytes: u64,
-    pub newest_snapshot_ms: Option<u64>,
-}
+pub use bocage_api::copies::DataCopy;
 
-/// An assessment of quorum loss that includes the app's volumes or objects.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct FullSurvey {
-    #[serde(flatten)]
-    pub survey: Survey,
-    /// In the order of `survivors`.
-    #[serde(default)]
-    pub copies: Vec<DataCopy>,
-    /// The volumes' recovery epoch, if they have no quorum. They then need a recovery even if the cell has one.
-    #[serde(default)]
-    pub lost_volume_epoch: Option<u64>,
-}
+pub use bocage_api::recover::FullSurvey;
 
-impl DataCopy {
-    pub(super) fn of(node: NodeId, report: &DataReport) -> Self {
-        Self {
-            node_id: node.to_string(),
-            state: report.state.name().into(),
-            problem: report.problem.clone(),
-            position: report.position.map(Into::into),
-            complete_until_ms: report.current_at.map(|it| it.0),
-            copied_percent: report.copied_permille / 10,
-            stored_bytes: report.stored_bytes,
-            free_bytes: report.free_bytes,
-            newest_snapshot_ms: report.newest_snapshot.map(|it| it.0),
-        }
+/// Orders the survivors by their data, and marks those without any. A client that knows nothing of copies then
+/// chooses correctly too.
+pub(super) async fn full_survey(mut found: Findings, app: String, local: Option<&Workloads>) -> FullSurvey {
+    let usable = found.held.iter().filter(|(_, it)| it.line == found.line && it.stopped.is_none());
+    let ask = |(node, votes)| async move { (node, votes, testimony(local, node, found.cell).await) };
+    let nodes: Vec<_> = usable.map(|(node, it)| (*node, it.votes)).collect();
+    let answers = join_all(nodes.into_iter().map(ask)).await;
+    let mut survivors: Vec<_> = answers.iter().map(|it| Survivor::new(it.0, it.1, it.2.as_ref())).collect();
+    let suspects = suspects(local, found.cell).await;
+    if survivors.iter().any(|it| it.report.is_some()) {
+        data::rank(&mut survivors);
+        survivors.sort_by_key(|it| (it.objection().is_some(), suspects.contains(&it.node)));
+        prefer(&mut found, &survivors);
     }
-
-    /// What the reachable members last reported to the cell.
-    pub(super) fn reported(view: &View<'_>) -> Vec<Self> {
-        view.app.members.iter().filter_map(|it: &Member| Some(Self::of(it.node, view.report(it)?))).collect()
-    }
-}
-
-impl FullSurvey {
-    /// Orders the survivors by their data, and marks those without any. A client that knows nothing of copies then
-    /// chooses correctly too.
-    pub(super) async fn of(mut found: Findings, app: String, local: Option<&Workloads>) -> Self {
-        let usable = found.held.iter().filter(|(_, it)| it.line == found.line && it.stopped.is_none());
-        let ask = |(node, votes)| async move { (node, votes, testimony(local, node, found.cell).await) };
-        let nodes: Vec<_> = usable.map(|(node, it)| (*node, it.votes)).collect();
-        let answers = join_all(nodes.into_iter().map(ask)).await;
-        let mut survivors: Vec<_> = answers.iter().map(|it| Survivor::new(it.0, it.1, it.2.as_ref())).collect();
-        let suspects = suspects(local, found.cell).await;
-        if survivors.iter().any(|it| it.report.is_some()) {
-            data::rank(&mut survivors);
-            survivors.sort_by_key(|it| (it.objection().is_some(), suspects.contains(&it.node)));
-            prefer(&mut found, &survivors);
-        }
-        let epoch = answers.iter().filter_map(|it| Some(it.2.as_ref()?.epoch)).max();
-        let trusted: Vec<_> = survivors.iter().filter(|it| !suspects.contains(&it.node)).cloned().collect();
-        Self {
-            survey: Survey::of(found, app),
-            copies: survivors.iter().filter_map(|it| Some(DataCopy::of(it.node, it.report.as_ref()?))).collect(),
-            lost_volume_epoch: epoch.filter(|_| data::has_lost_quorum(&survivors) || data::has_lost_quorum(&trusted)),
-        }
-    }
+    let epoch = answers.iter().filter_map(|it| Some(it.2.as_ref()?.epoch)).max();
+    let trusted: Vec<_> = survivors.iter().filter(|it| !suspects.contains(&it.node)).cloned().collect();
+    fill!(FullSurvey {
+        survey: Survey::of(found, app),
+        copies: survivors.iter().filter_map(|it| Some(DataCopy::of(it.node, it.report.as_ref()?))).collect(),
+        lost_volume_epoch: epoch.filter(|_| data::has_lost_quorum(&survivors) || data::has_lost_quorum(&trusted)),
+    })
 }
 
 /// The nodes that are proven to have forked or altered the app's data. Their reports may be false too.

@@ -8,58 +8,30 @@ use axum::{
     routing::get,
 };
 use bocage_protocol::{
-    app::Kind,
-    cell::{self, Answer, Description, Member, deletion::Deletion},
+    cell::{self, Answer, Description},
     codec,
     command::{AppShown, Command, Reply},
-    id::{CellId, NodeId, TenantId},
+    id::{CellId, TenantId},
     refusal::Code,
     route::DELETED_APPS,
 };
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
-use utoipa::{OpenApi, ToSchema};
+use utoipa::OpenApi;
 
 use super::{
     Control,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, describe, must_be_tenant, no, unexpected},
 };
-use crate::{history, time};
+use crate::history;
+
+pub use bocage_api::deleted::{DeletedApp, DeletedCopy};
 
 /// A deleted app whose nodes take longer is listed as unreachable.
 const LISTING_MAX: Duration = Duration::from_secs(8);
 const ASKED_AT_ONCE: usize = 64;
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct DeletedApp {
-    pub app: String,
-    #[schema(value_type = String)]
-    pub cell: CellId,
-    /// `kept`, `erased`, or `unreachable`, in which case the fields below are empty.
-    pub state: String,
-    pub kind: Option<String>,
-    pub deleted_ms: Option<u64>,
-    /// While it is kept.
-    pub kept_until_ms: Option<u64>,
-    /// It was deleted while some of its nodes were too old to keep volumes and objects.
-    pub may_be_incomplete: bool,
-    /// When it was purged, or expired.
-    pub erased_ms: Option<u64>,
-    pub nodes: Vec<DeletedCopy>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct DeletedCopy {
-    #[schema(value_type = String)]
-    pub node_id: NodeId,
-    pub operator: String,
-    /// Null until the node has confirmed its erasure.
-    pub erased_ms: Option<u64>,
-}
 
 #[derive(OpenApi)]
 #[openapi(paths(deleted_apps, deletion, confirmations))]
@@ -70,30 +42,6 @@ pub(super) fn routes() -> Router<Shared> {
         .route("/v1/deleted", get(deleted_apps))
         .route("/v1/cells/{cell}/deletion", get(deletion))
         .route("/v1/cells/{cell}/deletion/confirmations", get(confirmations))
-}
-
-impl DeletedApp {
-    fn new(name: String, cell: CellId, app: Option<&Description>) -> Self {
-        let deletion = app.and_then(Description::deletion).unwrap_or_default();
-        let until = app.and_then(Description::kept_until);
-        let erased = deletion.erased.or(until.filter(|until| *until <= time::passed()));
-        let copy = |member: &Member| {
-            let report = deletion.confirmations.get(&member.node).and_then(|it| it.open().ok());
-            let erased_ms = report.and_then(|it| Deletion::confirmed_at(&it, cell)).map(|at| at.0);
-            DeletedCopy { node_id: member.node, operator: member.operator_name.clone(), erased_ms }
-        };
-        Self {
-            app: name,
-            cell,
-            state: app.map_or("unreachable", |_| if erased.is_some() { "erased" } else { "kept" }).into(),
-            kind: app.map(|app| Kind::of_app(app).name().into()),
-            deleted_ms: app.and_then(|app| app.removed).map(|at| at.0),
-            kept_until_ms: until.filter(|_| erased.is_none()).map(|at| at.0),
-            may_be_incomplete: app.is_some_and(|app| app.has_bulk_data() && app.deletion().is_none()),
-            erased_ms: erased.map(|at| at.0),
-            nodes: app.iter().flat_map(|app| &app.members).map(copy).collect(),
-        }
-    }
 }
 
 #[derive(Deserialize)]

@@ -6,13 +6,14 @@ use axum::{
     extract::Query,
     routing::{get, post},
 };
+use bocage_formats::fill;
 use bocage_protocol::{
     cell::{REMOVAL_GRACE, history::Incident},
     time::Timestamp,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tokio_util::io::ReaderStream;
-use utoipa::{OpenApi, ToSchema};
+use utoipa::OpenApi;
 
 use super::{
     Local,
@@ -23,15 +24,7 @@ use super::{
 };
 use crate::history::record_incident;
 
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct DeletedVolume {
-    pub name: String,
-    pub size_bytes: u64,
-    pub used_bytes: u64,
-    pub deleted_ms: u64,
-    pub kept_until_ms: u64,
-}
+pub use bocage_api::deleted::DeletedVolume;
 
 #[derive(OpenApi)]
 #[openapi(paths(deleted_volumes, export_deleted_volume, undelete_volume, purge_volume))]
@@ -56,12 +49,14 @@ struct Which {
     params(("cell" = String, Path), ("node" = String, Path)), responses((status = 200, body = Vec<DeletedVolume>)))]
 async fn deleted_volumes(local: Local, app: App) -> Said<Vec<DeletedVolume>> {
     let (client, group) = replica(&local, &app)?;
-    let all = client.deleted(group).await?.into_iter().map(|it| DeletedVolume {
-        name: it.name,
-        size_bytes: it.size,
-        used_bytes: it.used,
-        deleted_ms: it.deleted_ms,
-        kept_until_ms: (Timestamp(it.deleted_ms) + REMOVAL_GRACE).0,
+    let all = client.deleted(group).await?.into_iter().map(|it| {
+        fill!(DeletedVolume {
+            name: it.name,
+            size_bytes: it.size,
+            used_bytes: it.used,
+            deleted_ms: it.deleted_ms,
+            kept_until_ms: (Timestamp(it.deleted_ms) + REMOVAL_GRACE).0,
+        })
     });
     Ok(Json(all.collect()))
 }

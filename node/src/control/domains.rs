@@ -14,12 +14,10 @@ use bocage_protocol::{
     codec,
     id::CellId,
     refusal::Code,
-    time::Timestamp,
 };
 use bocage_tls::Identity;
 use futures::future::join_all;
-use serde::{Deserialize, Serialize};
-use utoipa::{OpenApi, ToSchema};
+use utoipa::OpenApi;
 
 use super::{
     access::Served,
@@ -33,51 +31,7 @@ use crate::{
     settings::wall,
 };
 
-/// An app's hostnames.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub struct Domains {
-    /// The app's own hostname comes first.
-    pub domains: Vec<Domain>,
-    /// The URIs of the app's ACME accounts, for CAA records.
-    pub accounts: Vec<String>,
-    /// After a check: the addresses of the app's healthy public edges.
-    pub edges: Vec<String>,
-}
-
-/// One hostname.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Domain {
-    /// The hostname, in ASCII.
-    pub name: String,
-    /// It is outside the mesh's zone.
-    pub custom: bool,
-    /// Another app serves it.
-    pub taken: bool,
-    /// Whether DNS assigns it to this app, if that is known.
-    pub proven: Option<bool>,
-    /// The answering node would order its certificate by ACME.
-    pub automatic: bool,
-    pub certificate: Option<DomainCertificate>,
-    /// Why the last proof or order failed.
-    pub problem: Option<String>,
-    /// Consecutive failed attempts.
-    pub failures: u32,
-    /// The time of the next attempt after a failure, in milliseconds since the Unix epoch.
-    pub retry_ms: Option<u64>,
-    /// After a check: the addresses that a custom domain resolves to.
-    pub addresses: Vec<String>,
-}
-
-/// The certificate that a hostname is served with.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct DomainCertificate {
-    /// `acme`, `local` or `uploaded`.
-    pub source: String,
-    pub issuer: String,
-    pub expires_ms: u64,
-    /// The node that ordered or stored it.
-    pub node_id: String,
-}
+pub use bocage_api::domains::{Domain, DomainCertificate, Domains, check_upload};
 
 #[derive(OpenApi)]
 #[openapi(paths(list, addresses, check, upload, discard, authority), components(schemas(super::doctor::FullHealth)))]
@@ -137,12 +91,6 @@ fn domains(public: &Public, app: &Description) -> Domains {
     }
 }
 
-impl DomainCertificate {
-    fn of(Certificate { source, issuer, not_after, by, .. }: &Certificate) -> Self {
-        Self { source: source.name().into(), issuer: issuer.clone(), expires_ms: not_after.0, node_id: by.to_string() }
-    }
-}
-
 /// Look the app's domains up in DNS now, and retry the orders that were waiting for their records.
 #[utoipa::path(post, path = "/v1/cells/{cell}/domains/check", params(("cell" = String, Path)),
     responses((status = 200, body = Domains)))]
@@ -178,20 +126,6 @@ async fn look_up(public: &Public, app: &Description, domain: &mut Domain) {
     }
     if let Some(prover) = &public.setup.prover {
         domain.addresses = prover.addresses(&domain.name).await.iter().flatten().map(ToString::to_string).collect();
-    }
-}
-
-/// Why a tenant's certificate cannot be served for a hostname now.
-pub fn check_upload(identity: &Identity, name: &str, now: Timestamp) -> Result<(), String> {
-    let now = std::time::UNIX_EPOCH + now.since(Timestamp(0));
-    if !identity.covers(name) {
-        Err(format!("the certificate is for {}, not for {name}", identity.names().join(", ")))
-    } else if identity.not_after() <= now {
-        Err("the certificate has expired".into())
-    } else if identity.not_before() > now + std::time::Duration::from_mins(2) {
-        Err("the certificate is not valid yet".into())
-    } else {
-        Ok(())
     }
 }
 

@@ -14,6 +14,7 @@ use axum::{
     response::Response,
     routing::get,
 };
+use bocage_api::{health::View, wording};
 use bocage_protocol::{
     cell::{self, Answer, Description},
     command::{AppShown, Command, Reply},
@@ -24,7 +25,7 @@ use futures::{StreamExt as _, stream};
 use http::request::Parts;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use utoipa::{OpenApi, ToSchema};
+use utoipa::OpenApi;
 
 use super::{
     Control,
@@ -33,24 +34,17 @@ use super::{
     rollout::FullStatus,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, hosted, must_be_tenant, no, unexpected},
 };
-use crate::history::{self, health::View, wording};
+use crate::history;
 
-pub use crate::history::shown::{AppHealth, AppSummary, Event, Move};
+pub use bocage_api::events::{AppHealth, AppSummary, Event, Move};
+
+pub use bocage_api::events::Events;
 
 /// The time for a peer to answer from memory.
 const PEER_MAX: Duration = Duration::from_secs(3);
 /// A peer's answer, with the health of over 10,000 apps.
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 const ASKED_AT_ONCE: usize = 32;
-
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Events {
-    /// Oldest first.
-    pub events: Vec<Event>,
-    /// Present if the voter that answered reaches no quorum, so that newer events may exist.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stale: bool,
-}
 
 #[derive(OpenApi)]
 #[openapi(paths(events, last_status))]

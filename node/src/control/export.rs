@@ -16,20 +16,12 @@ use bocage_protocol::{
     id::{CellId, ContentHash},
     refusal::Code,
 };
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use serde::Deserialize;
 
 use super::routes::{DEPLOY_MAX, Known, No, Said, Shared, ask, describe, no, read, unexpected};
 use crate::content::Contents;
 
-/// An export snapshot, which the cell's leader holds for 30 s after the last read.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Captured {
-    /// The snapshot's hash, which identifies it in reads.
-    pub content: String,
-    /// The snapshot's size.
-    pub size_bytes: u64,
-}
+pub use bocage_api::transfers::Captured;
 
 /// Take an export snapshot of the app.
 #[utoipa::path(post, path = "/v1/cells/{cell}/capture", params(("cell" = String, Path)),

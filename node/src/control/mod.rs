@@ -47,9 +47,8 @@ mod warrant;
 pub(crate) mod volume_notices;
 
 use std::{
-    fs::File,
     net::SocketAddr,
-    os::{fd::AsRawFd as _, unix::fs::PermissionsExt as _},
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -84,8 +83,7 @@ use crate::{
 pub use bodies::Bodies;
 pub use logs::serve_peers;
 
-/// A socket's address holds no longer path, whatever the file system allows (`sun_path`, less its last zero).
-const SOCKET_PATH_BYTES_MAX: usize = 107;
+pub use bocage_api::directory::{fitting, socket_of};
 
 /// Connections over TCP at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 256;
@@ -145,19 +143,6 @@ pub fn listen_unix(path: &Path) -> std::io::Result<UnixListener> {
     let listener = UnixListener::bind(fitting)?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
     Ok(listener)
-}
-
-/// A name of a socket that fits into a socket's address, however deep its folder lies; good while the folder is held open.
-///
-/// # Errors
-/// When the folder cannot be opened.
-pub fn fitting(path: &Path) -> std::io::Result<(PathBuf, Option<File>)> {
-    let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { return Ok((path.to_owned(), None)) };
-    if path.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
-        return Ok((path.to_owned(), None));
-    }
-    let folder = File::open(folder)?;
-    Ok((PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd())).join(name), Some(folder)))
 }
 
 /// Serves both doors until the runtime stops.
@@ -262,12 +247,6 @@ async fn connection(socket: impl PeerStream + 'static, router: axum::Router) {
 /// The API as a service without a listener, behind the unix socket's door (`local`) or the one that asks for signatures.
 pub fn router(control: Arc<Control>, local: bool) -> axum::Router {
     routes::router(control, local)
-}
-
-/// The path of a node's own socket.
-#[must_use]
-pub fn socket_of(folder: &Path) -> PathBuf {
-    folder.join("control.sock")
 }
 
 #[cfg(test)]

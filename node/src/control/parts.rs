@@ -9,6 +9,7 @@ use axum::{
     response::Response,
     routing::{get, post},
 };
+use bocage_api::settings::{SETTINGS, Settings};
 use bocage_protocol::{
     cell::{Description, history::Incident},
     codec,
@@ -36,7 +37,6 @@ use crate::{
     backups::{
         Backups,
         format::{OBJECTS, RELEASE, STATE, VOLUMES},
-        settings::{SETTINGS, Settings},
     },
     history::record_incident,
     runtime::BoxError,

@@ -5,58 +5,25 @@ use axum::{
     body::Bytes,
     extract::{Query, State},
 };
+use bocage_api::health::room::Failover;
+use bocage_formats::fill;
 use bocage_protocol::{
     birth::Distances,
     cell,
-    command::{Command, PlanShown, Reply},
-    id::{NodeId, TenantId},
+    command::{Command, Reply},
+    id::TenantId,
     internal::needs_successor,
     placement::{self, Grade, Policy},
     refusal::Code,
 };
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use serde::Deserialize;
 
 use super::{
     api,
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, decode, must_be_tenant, no, unexpected},
 };
-use crate::history::health::room::Failover;
 
-/// A plan and its round trips.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct FullPlan {
-    #[serde(flatten)]
-    pub plan: api::Plan,
-    /// From the instance of an app with volumes to a quorum of its replicas.
-    pub fsync: Option<RoundTrip>,
-    /// Null unless the request named an app.
-    pub near: Option<Near>,
-    /// Null unless the app runs containers in one instance.
-    #[serde(default)]
-    #[doc(hidden)]
-    pub failover: Option<Failover>,
-}
-
-/// The time for a message between two nodes and its answer.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct RoundTrip {
-    pub ms: u64,
-    /// Otherwise it is estimated from the nodes' countries.
-    pub measured: bool,
-}
-
-/// The app that the planned one should be close to.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Near {
-    pub app: String,
-    pub exists: bool,
-    /// From the farthest planned instance at home. Null without one, or if the app does not answer.
-    pub round_trip: Option<RoundTrip>,
-}
+pub use bocage_api::plan::{FullPlan, Near, RoundTrip};
 
 #[derive(Deserialize)]
 pub(super) struct Wanted {
@@ -91,24 +58,12 @@ pub(super) async fn plan(
     let planned = ask(&control, COMMAND_MAX, command).await.map_err(|refused| oversize.map_or(refused, No));
     let Reply::Planned(mut plan) = planned? else { return Err(unexpected()) };
     let distances = Distances::take(&mut plan);
-    let shown = |it: placement::RoundTrip| RoundTrip { ms: it.ms, measured: it.is_measured };
-    let near = wanted.near.map(|app| Near { app, exists, round_trip: distances.near.map(shown) });
-    let failover = needs_successor.then(|| failover(&plan, distances.successor));
+    let shown = |it: placement::RoundTrip| fill!(RoundTrip { ms: it.ms, measured: it.is_measured });
+    let near = wanted.near.map(|app| fill!(Near { app, exists, round_trip: distances.near.map(shown) }));
+    let failover = needs_successor.then(|| Failover::planned(&plan, distances.successor));
     if needs_successor {
         // Reserves cover one operator or site.
         plan.grade = plan.grade.min(if distances.successor.is_some() { Grade::Site } else { Grade::Nothing });
     }
-    Ok(Json(FullPlan { plan: (*plan).into(), fsync: distances.fsync.map(shown), near, failover }))
-}
-
-fn failover(plan: &PlanShown, successor: Option<NodeId>) -> Failover {
-    let row = plan.placed.iter().find(|row| Some(row.node) == successor);
-    let none = "no other node has room for it within the app's price limit, runs containers and is newer than 0.3.0";
-    Failover {
-        reserved: row.is_some(),
-        successor: row.map(|row| row.node.to_string()),
-        place: row.map(|row| format!("{} in {} ({})", row.operator_name, row.site, row.jurisdiction)),
-        reason: row.is_none().then(|| none.to_owned()),
-        data_grade: plan.grade,
-    }
+    Ok(Json(fill!(FullPlan { plan: (*plan).into(), fsync: distances.fsync.map(shown), near, failover })))
 }

@@ -10,6 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post, put},
 };
+use bocage_api::health::View;
 use bocage_protocol::{
     cell::{self, Answer, Barrier, Description, Outcome, TenantAction, TenantCommand},
     codec,
@@ -37,7 +38,7 @@ use super::{
     trees::{self, Hosted},
     tunnel, volumes,
 };
-use crate::{edge::problem, handle::Ask, history::health::View, settings::wall, transfer::ContentStore as _};
+use crate::{edge::problem, handle::Ask, settings::wall, transfer::ContentStore as _};
 
 /// A command is answered within this.
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(10);

@@ -17,9 +17,8 @@ use bocage_protocol::{
     refusal::Code,
 };
 use bocage_task::blocking;
-use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
-use utoipa::{OpenApi, ToSchema};
+use utoipa::OpenApi;
 
 use super::{
     auth::{Caller, claimed_signer},
@@ -27,15 +26,9 @@ use super::{
 };
 use crate::{apps::Host, uploads::TokenUpload};
 
-pub(super) type Hosted = Extension<Arc<Host>>;
+pub use bocage_api::transfers::Copied;
 
-/// How far other nodes are in fetching a tree from this one.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub struct Copied {
-    pub done_bytes: u64,
-    pub total_bytes: u64,
-    pub errors: Vec<String>,
-}
+pub(super) type Hosted = Extension<Arc<Host>>;
 
 #[derive(OpenApi)]
 #[openapi(paths(begin, chunks, commit, copied))]

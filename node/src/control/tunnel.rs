@@ -39,8 +39,7 @@ use crate::{
     transport::{Mesh, Purpose, with_credit},
 };
 
-/// The value of the `Upgrade` header.
-pub const PROTOCOL: &str = "bocage-stream";
+pub use bocage_api::sealed::PROTOCOL;
 
 const BUFFER_BYTES: usize = 256 << 10;
 

@@ -7,6 +7,7 @@ use std::{
 };
 
 use axum::body::{Body, to_bytes};
+use bocage_api::{health, wording};
 use bocage_customers::provider::{AppReport, Positions};
 use bocage_protocol::{
     cell::{
@@ -21,10 +22,7 @@ use http::Request;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::{
-    apps::Host,
-    history::{self, health, wording},
-};
+use crate::{apps::Host, history};
 
 /// Served only to the mesh's nodes.
 pub(crate) const PEER_PATH: &str = "/v1/peer/billed-apps";

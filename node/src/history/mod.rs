@@ -1,19 +1,15 @@
 //! What happened to an app: its events, health, logs and the evidence of where it was held.
 //!
-//! The cell derives most events itself. `witness` and `crashes` add what only a daemon sees, `wording` turns events
-//! into sentences, and `webhook` delivers them.
+//! The cell derives most events itself. `witness` and `crashes` add what only a daemon sees, and `webhook` delivers
+//! them. `bocage_api` words them and judges health.
 
 mod crashes;
-pub mod evidence;
-pub(crate) mod health;
 pub mod logs;
 pub(crate) mod visits;
 pub(crate) mod log_copies;
-mod incidents;
-pub(crate) mod shown;
 pub(crate) mod webhook;
 mod witness;
-pub(crate) mod wording;
+mod recorder;
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,6 +31,8 @@ use crate::{
     workloads::Workloads,
 };
 
+pub use bocage_api::evidence;
+
 /// The time for a read from any one replica.
 const READ_MAX: Duration = Duration::from_secs(10);
 
@@ -43,7 +41,7 @@ pub(crate) async fn run(workloads: Arc<Workloads>, outbound: Arc<Outbound>) {
     let host = &workloads.host;
     tokio::join!(
         witness::run(host),
-        host.apps.control(Arc::new(health::Recorder)),
+        host.apps.control(Arc::new(recorder::Recorder)),
         crashes::run(host, &workloads.containers),
         webhook::run(host, outbound),
         visits::run(host),

@@ -54,7 +54,8 @@ mod tests {
     fn the_log_is_bounded_read_in_pages_and_erased() {
         let (home, meters, cell) = (tempfile::tempdir().unwrap(), Meters::default(), CellId::default());
         let folder = home.path();
-        let visits: Vec<_> = (1..=5_000).map(|id| Visit { id, path: "x".repeat(1_500), ..Visit::default() }).collect();
+        let visits: Vec<_> =
+            (1..=5_000).map(|id| bocage_formats::fill!(Visit { id, path: "x".repeat(1_500) })).collect();
         for batch in visits.chunks(1_000) {
             append(folder, visit_paths(folder, cell), ACCESS_BYTES_MAX, batch, &mut 0).unwrap();
         }

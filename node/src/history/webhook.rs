@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bocage_api::wording;
 use bocage_protocol::{
-    app::webhook::{self, Cursor, Delivery, Webhook},
+    app::webhook::{Cursor, Delivery, Webhook},
     cell::{Description, history::Event},
 };
 use bytes::Bytes;
@@ -11,7 +12,6 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use http::header;
 use tokio::sync::Semaphore;
 
-use super::wording;
 use crate::{
     apps::{Executor, Host},
     outbound::Outbound,
@@ -29,11 +29,6 @@ struct Webhooks {
     host: Arc<Host>,
     outbound: Arc<Outbound>,
     room: Semaphore,
-}
-
-/// Why the last delivery failed.
-pub(crate) fn error(app: &Description) -> Option<String> {
-    webhook::error(app).as_deref().map(wording::plain)
 }
 
 pub(super) async fn run(host: &Arc<Host>, outbound: Arc<Outbound>) {

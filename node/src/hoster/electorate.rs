@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bocage_api::wording::plain;
 use bocage_protocol::{
     charter::{CaseShown, Matter},
     command::{Command, Reply},
@@ -9,7 +10,7 @@ use bocage_protocol::{
 };
 
 use super::{Hoster, findings::Finding};
-use crate::{history::wording::plain, settings::wall};
+use crate::settings::wall;
 
 /// One elector, as this node sees it.
 struct Elector {

@@ -2,10 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bocage_api::wording::plain;
 use bocage_protocol::{app::internal::Progress, cell::Description, command::NodeStatus, resources::Resources};
 
 use super::Hoster;
-use crate::{history::wording::plain, time};
+use crate::time;
 
 /// Apps in trouble that are named one by one. The rest are counted.
 const NAMED_APPS_MAX: usize = 10;

@@ -17,7 +17,7 @@ use prometheus_client::{
 use tokio::sync::Mutex;
 
 use super::{Hoster, by_app::AppSeries, traffic, usage};
-use crate::shares::gauges::ShareGauges;
+use crate::shares::ShareGauges;
 
 /// Scrapes within this time share one measurement, which reads every app's description.
 const FRESH: Duration = Duration::from_secs(2);

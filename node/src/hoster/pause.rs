@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use bocage_api::wording::{plain, rfc3339};
 use bocage_protocol::{
     app::{
         Kind,
@@ -23,10 +24,7 @@ use tokio::{sync::Notify, time::sleep};
 use utoipa::ToSchema;
 
 use super::Hoster;
-use crate::{
-    history::wording::{plain, rfc3339},
-    time,
-};
+use crate::time;
 
 /// While it has an order or a claim, the pauser takes a step at least this often.
 const STEP_EVERY: Duration = Duration::from_secs(1);

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use bocage_api::{events::AppHealth, health::View};
 use bocage_container::{Info, PodReport};
 use bocage_protocol::{
     app::Kind,
@@ -15,11 +16,7 @@ use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::{ANSWER_MAX, Hoster, unexpected};
-use crate::{
-    history::{health::View, shown::AppHealth},
-    traffic::Transfer,
-    workloads::container::pod::Pod,
-};
+use crate::{traffic::Transfer, workloads::container::pod::Pod};
 
 /// An app with a replica or an instance on this node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bocage_formats::fill;
 use bocage_protocol::{
     app::{
         certificates::{Certificates, Source},
@@ -14,8 +15,6 @@ use bocage_protocol::{
     network::{Network, Route, TcpPort},
 };
 use futures::future::join_all;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{
     Public,
@@ -24,24 +23,7 @@ use super::{
 };
 use crate::{settings::wall, workloads::container::pod::Pod};
 
-/// A route or a public TCP port.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Address {
-    /// `http` or `https` for a route, and otherwise `tcp`, `tls` or `postgres`.
-    pub scheme: String,
-    pub host: String,
-    /// Null for a route, which is on each edge's HTTP or HTTPS port, and for a port that does not exist yet.
-    pub port: Option<u16>,
-    /// A route's prefix, which may be empty. Null for a TCP port.
-    pub path: Option<String>,
-    /// The service and its port.
-    pub to: String,
-    /// The networks that may connect. Empty for any.
-    pub allow: Vec<String>,
-    /// Why clients cannot use it.
-    pub problem: Option<String>,
-}
+pub use bocage_api::addresses::Address;
 
 impl Public {
     /// The routes, and then the TCP ports.
@@ -67,14 +49,13 @@ impl Public {
         let host = self.qualified(app, route.host.as_deref());
         let is_trusted = certified(app, &host).is_some_and(|it| it != Source::Local);
         let is_taken = self.host.apps.node.table().route(&host).is_some_and(|it| it.cell != app.cell);
-        Address {
+        fill!(Address {
             scheme: if is_trusted { "https" } else { "http" }.into(),
             path: Some(route.path.clone()),
             to: route.to.to_string(),
             problem: is_taken.then(|| format!("another app has this hostname: see `bocage domains check {}`", app.app)),
             host,
-            ..Address::default()
-        }
+        })
     }
 
     fn of_port(&self, app: &Description, network: &Network, tcp: &TcpPort, edges: &[Report]) -> Address {
@@ -97,7 +78,7 @@ impl Public {
                 "it has no certificate yet: see `bocage domains list`",
             ),
         ];
-        Address {
+        fill!(Address {
             scheme: scheme.into(),
             host,
             port,
@@ -105,7 +86,7 @@ impl Public {
             to: tcp.to.to_string(),
             allow: tcp.allow.iter().map(ToString::to_string).collect(),
             problem: problems.into_iter().find_map(|(applies, text)| applies.then(|| text.into())),
-        }
+        })
     }
 
     fn qualified(&self, app: &Description, host: Option<&str>) -> String {

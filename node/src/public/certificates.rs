@@ -1,45 +1,24 @@
 //! Seals the keys of an app's certificates to its nodes.
 
-use std::{collections::BTreeMap, time::SystemTime};
+use std::time::SystemTime;
 
+use bocage_api::domains::{Holders, wrap};
 use bocage_protocol::{
     app::certificates::{Certificate, Certificates, SealedKey, Source},
     cell::Description,
-    codec::Blob,
     id::NodeId,
-    identity::{Keypair, PublicKey},
+    identity::Keypair,
     time::{Timestamp, millis},
 };
 use bocage_tls::Identity;
-use crypto_box::{SecretKey, aead::OsRng};
-use minicbor::{Decode, Encode};
+use crypto_box::SecretKey;
 
 use crate::sealing;
 
+pub use bocage_api::domains::Sealed;
+
 /// Nodes without a replica that get an app's TLS keys. The others forward by SNI.
 const KEYED_INSTANCES_MAX: usize = 32;
-
-/// Bytes under a data key, which is wrapped for each node that may read them.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(transparent)]
-pub struct Sealed(#[n(0)] pub(crate) SealedKey);
-
-type Holders = BTreeMap<NodeId, PublicKey>;
-
-impl Sealed {
-    #[must_use]
-    pub fn new(bytes: &[u8], holders: &BTreeMap<NodeId, PublicKey>) -> Self {
-        let key = SecretKey::generate(&mut OsRng);
-        let body = sealing::seal(PublicKey(*key.public_key().as_bytes()), bytes);
-        Self(SealedKey::new(body, wrap(&key.to_bytes(), holders)))
-    }
-}
-
-impl From<Sealed> for SealedKey {
-    fn from(sealed: Sealed) -> Self {
-        sealed.0
-    }
-}
 
 pub(crate) fn holders(app: &Description) -> Holders {
     let leases = app.leases.iter().take(KEYED_INSTANCES_MAX).map(|it| (it.node, it.sealing));
@@ -85,10 +64,6 @@ pub(crate) fn reseal(sealed: &mut SealedKey, keys: &Keypair, holders: &Holders) 
     {
         sealed.rewrap(wrap(&key, holders));
     }
-}
-
-fn wrap(key: &[u8; 32], holders: &Holders) -> BTreeMap<NodeId, Blob> {
-    holders.iter().map(|(node, to)| (*node, sealing::seal(*to, key))).collect()
 }
 
 fn data_key(sealed: &SealedKey, keys: &Keypair) -> Option<[u8; 32]> {

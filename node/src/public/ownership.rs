@@ -21,6 +21,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Public;
 
+pub use bocage_api::domains::proof_token;
+
 /// The longest time between two checks of a domain.
 const RECHECK_MAX: Duration = Duration::from_mins(10);
 /// Claims that are looked up at once.
@@ -32,12 +34,6 @@ struct Checked {
     is_proven: bool,
     misses: u32,
     again: Instant,
-}
-
-/// The value of the TXT record that assigns a domain to an app. It survives an export to another mesh.
-#[must_use]
-pub fn proof_token(app: &str, tenant: TenantId) -> String {
-    format!("{app}.{tenant}")
 }
 
 pub(super) fn recheck_after(misses: u32) -> Duration {

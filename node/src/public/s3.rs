@@ -5,37 +5,21 @@
 use std::sync::Arc;
 
 use bocage_edge::{Body, Portal, full};
+use bocage_formats::fill;
 use bocage_protocol::id::NodeId;
 use bocage_s3::{error, error_response};
 use bocage_task::blocking;
 use bocage_tls::Identity;
 use futures::future::BoxFuture;
 use http::{Request, Response, uri::Scheme};
-use minicbor::{Decode, Encode};
-use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use utoipa::ToSchema;
 
 use super::{Public, accounts::persist, own_certificate::Certificate, survey::Call};
 use crate::workloads::bucket::endpoint_of;
 
-const DIRECTORY: &str = "acme/s3";
+pub use bocage_api::addresses::S3Endpoint;
 
-/// Where a node serves tenant-wide keys over HTTPS.
-#[derive(Clone, Debug, Encode, Decode, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct S3Endpoint {
-    #[n(0)]
-    pub hostname: String,
-    #[n(1)]
-    pub port: u16,
-    /// It has its certificate.
-    #[n(2)]
-    pub ready: bool,
-    /// Why the last order failed.
-    #[n(3)]
-    pub problem: Option<String>,
-}
+const DIRECTORY: &str = "acme/s3";
 
 pub(crate) struct Endpoint {
     public: Arc<Public>,
@@ -103,6 +87,6 @@ impl Public {
         let (port, ready) = (own.port()?, own.certificate.identity().is_some());
         own.wanted.notify_one();
         let problem = own.certificate.problem().map(|(what, _)| what);
-        Some(S3Endpoint { hostname: own.hostname.clone(), port, ready, problem })
+        Some(fill!(S3Endpoint { hostname: own.hostname.clone(), port, ready, problem }))
     }
 }

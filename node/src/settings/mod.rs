@@ -10,7 +10,6 @@
 //!   FOLDER/control.sock         the control API, for this machine's own users
 //! ```
 mod quantities;
-mod bandwidth;
 mod hosting;
 mod accept;
 mod tcp;
@@ -31,28 +30,30 @@ use bocage_protocol::{
     membership::Address,
     resources::{Currency, Jurisdiction, Price, Resources, Site},
     text,
-    time::{Timestamp, millis},
+    time::Timestamp,
     wire::{WIRE_NEWEST, WIRE_OLDEST, WireRange},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
-    clock, durable,
+    durable,
     keyfile::{KeyFile, KeyFileError, Kind},
     sealing::sealing_public,
     transport::{ADDRESS_HELP, RelayConfig, is_address, node_of_address, parse_addresses, tcp_socket},
 };
 
 pub(crate) use accept::Accept;
-pub use bandwidth::Bandwidth;
+pub use bocage_api::bandwidth::Bandwidth;
 pub(crate) use hosting::RUNNER_SOCKET;
 pub use hosting::{
     AcmeSettings, ControlSettings, DnsSettings, EdgeSettings, Hosting, PublicSettings, RunnerSettings, WasmSettings,
 };
 pub(crate) use tcp::TcpSettings;
 
-/// The name of the file.
-pub const FILE: &str = "bocage.toml";
+pub use bocage_api::directory::FILE;
+
+pub use bocage_api::time::wall;
+
 /// What a node's operator says of it.
 const CERTIFICATE: &str = "keys/certificate";
 /// How the mesh was founded.
@@ -637,12 +638,6 @@ const HEAD: &str = "\
 # offer            resources available to the mesh, and prices in cents per month (730 hours)
 
 ";
-
-/// The wall clock.
-#[must_use]
-pub fn wall() -> Timestamp {
-    Timestamp(millis(clock::wall()))
-}
 
 #[cfg(test)]
 mod tests {

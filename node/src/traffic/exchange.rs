@@ -66,9 +66,10 @@ impl Exchange {
 
 impl Drop for Exchange {
     fn drop(&mut self) {
-        let Some(visit) = self.visit.take() else { return };
-        let visit = Visit { at: wall().0, duration_ms: millis(self.began.elapsed()), ..*visit };
-        if lock(&self.meter.visits).push(visit) {
+        let Some(mut visit) = self.visit.take() else { return };
+        visit.at = wall().0;
+        visit.duration_ms = millis(self.began.elapsed());
+        if lock(&self.meter.visits).push(*visit) {
             self.meter.visited.notify_one();
         }
     }

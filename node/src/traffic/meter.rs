@@ -6,46 +6,16 @@ use std::{
     time::Duration,
 };
 
+use bocage_api::traffic::{TIERS, tier};
+use bocage_formats::fill;
 use bocage_protocol::{id::CellId, time::millis};
 use bocage_task::{lock, pace::Pace};
-use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use utoipa::ToSchema;
 
-use super::{TIERS, Visit, tier, visit::Pending};
+use super::{Visit, visit::Pending};
 use crate::settings::wall;
 
-/// Bytes as the app sees them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Transfer {
-    pub received_bytes: u64,
-    pub sent_bytes: u64,
-    /// Those of both that had to wait for the offer's bandwidth.
-    pub throttled_bytes: u64,
-}
-
-/// An app's bytes on one node.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct TransferHistory {
-    /// The node's limit in each direction. Null if there is none.
-    pub bandwidth_bytes_per_second: Option<u64>,
-    /// By each interval's start, in milliseconds since the Unix epoch.
-    pub intervals: BTreeMap<u64, Transfer>,
-}
-
-impl Transfer {
-    #[must_use]
-    pub fn plus(self, other: Self) -> Self {
-        Self {
-            received_bytes: self.received_bytes.saturating_add(other.received_bytes),
-            sent_bytes: self.sent_bytes.saturating_add(other.sent_bytes),
-            throttled_bytes: self.throttled_bytes.saturating_add(other.throttled_bytes),
-        }
-    }
-}
+pub use bocage_api::traffic::{Transfer, TransferHistory};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Direction {
@@ -114,7 +84,7 @@ impl Meters {
         let mut intervals =
             state.apps.get(&cell).map(|it| lock(&it.counts).1[tier(window)].clone()).unwrap_or_default();
         intervals.retain(|time_ms, _| Duration::from_millis(time_ms.abs_diff(now_ms)) <= window);
-        TransferHistory { bandwidth_bytes_per_second: state.bandwidth, intervals }
+        fill!(TransferHistory { bandwidth_bytes_per_second: state.bandwidth, intervals })
     }
 
     /// Each app's visits since the last call.
@@ -171,7 +141,7 @@ impl Meter {
             Direction::Sent => (0, bytes),
         };
         self.add(
-            Transfer { received_bytes, sent_bytes, throttled_bytes: if was_delayed { bytes } else { 0 } },
+            fill!(Transfer { received_bytes, sent_bytes, throttled_bytes: if was_delayed { bytes } else { 0 } }),
             wall().0,
         );
     }
@@ -189,7 +159,7 @@ mod tests {
     fn history_is_bounded_and_the_nodes_total_outlasts_an_app() {
         let (meters, cell, end) = (Meters::default(), CellId::default(), 25 * 3_600_000);
         for now in (0..=end).step_by(10_000) {
-            meters.of(cell).add(Transfer { sent_bytes: 2, ..Transfer::default() }, now);
+            meters.of(cell).add(fill!(Transfer { sent_bytes: 2 }), now);
         }
         assert_eq!(lock(&meters.of(cell).counts).1.each_ref().map(BTreeMap::len), [361, 289]);
         assert!(

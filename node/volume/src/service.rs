@@ -18,12 +18,9 @@ use tokio::{net::UnixListener, runtime::Handle, sync::Semaphore, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
-    Attachment, Condition, Desired, Epoch, Error, GroupId, Guard, Result, Status, aside,
-    attachment::{Target, Writer},
-    calls,
+    Condition, Desired, Epoch, Error, GroupId, Guard, Result, Status, aside, calls,
     condition::Fault,
     fair::Turns,
-    fuse::mount,
     group::{Configured, Group, home::Home, inherit::HISTORY_COPIES_MAX, seeding},
     host::{free_bytes, sync_directory},
     links::Links,
@@ -31,6 +28,13 @@ use crate::{
     replica::command::Plan,
     socket,
     space::Space,
+};
+
+#[cfg(feature = "fuse")]
+use crate::{
+    Attachment,
+    attachment::{Target, Writer},
+    fuse::mount,
 };
 
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -65,6 +69,7 @@ pub(crate) struct Shared {
 
 impl Service {
     /// Checks that this process can mount FUSE file systems.
+    #[cfg(feature = "fuse")]
     pub fn probe() -> Result<(), String> {
         mount::probe().map_err(|error| error.to_string())
     }
@@ -97,6 +102,7 @@ impl Service {
             runtime.block_on(shared.run());
             drop(runtime);
             shared.links.close();
+            #[cfg(feature = "fuse")]
             let _ = clear_mounts(&shared.directory);
             let _ = exclusive.unlock();
         })?;
@@ -123,6 +129,7 @@ impl Service {
     ///
     /// Waits for the group to be configured, for a quorum, and for the previous writer's lease to end. Drop the future
     /// to cancel. An epoch that is out of date, or that another node has used, gives [`Error::Fenced`].
+    #[cfg(feature = "fuse")]
     pub async fn attach(&self, group: GroupId, epoch: Epoch, id_base: u32) -> Result<Attachment> {
         let shared = self.shared.clone();
         self.run(async move {
@@ -151,6 +158,7 @@ impl Shared {
         join_all(groups.values().map(|group| group.close())).await;
     }
 
+    #[cfg(feature = "fuse")]
     pub(crate) async fn become_writer(&self, id: GroupId, epoch: Epoch) -> Result<Writer> {
         loop {
             let attempt = async {
@@ -307,11 +315,13 @@ fn prepare(directory: &Path) -> io::Result<File> {
     }
     let exclusive = File::open(directory.join("groups"))?;
     exclusive.try_lock().map_err(|_| io::Error::other("another runner is using it"))?;
+    #[cfg(feature = "fuse")]
     clear_mounts(directory)?;
     Home::empty_trash(&directory.join("groups"))?;
     Ok(exclusive)
 }
 
+#[cfg(feature = "fuse")]
 fn clear_mounts(directory: &Path) -> io::Result<()> {
     fs::read_dir(directory.join("mounts"))?.try_for_each(|entry| entry.map(|entry| mount::unmount(&entry.path())))
 }

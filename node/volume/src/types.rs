@@ -4,6 +4,8 @@ use std::{collections::BTreeMap, fmt, io};
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+pub use bocage_formats::history::Snapshot;
+
 /// Volumes in a group, listed or not.
 pub const VOLUMES_MAX: usize = 256;
 /// Bytes in a volume's name.
@@ -107,19 +109,6 @@ pub struct DeletedVolume {
     pub used: u64,
     /// Milliseconds since the Unix epoch.
     pub deleted_ms: u64,
-}
-
-/// A crash-consistent copy of all volumes of a group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Snapshot {
-    /// Counts from 1 in each group.
-    pub id: u64,
-    /// Seconds since the Unix epoch.
-    pub time: u64,
-    /// A daily snapshot, or the safety snapshot of a restore or import.
-    pub automatic: bool,
-    /// Before deduplication.
-    pub bytes: u64,
 }
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -26,7 +26,6 @@ use super::{
     engine,
     guest::Guest,
     handler::Handler,
-    imports,
 };
 
 /// Components up to this size compile in seconds. They have their own queue, so they do not wait minutes for others.
@@ -147,16 +146,16 @@ impl Shared {
 }
 
 /// The bytes of a component, if they are what they should be.
-fn read(content: ContentHash, source: Source) -> Result<(Bytes, imports::Needs), StartError> {
+fn read(content: ContentHash, source: Source) -> Result<(Bytes, bocage_component::Needs), StartError> {
     let bytes = match source {
         Source::Bytes(bytes) => bytes,
         Source::Path(path) => Bytes::from(std::fs::read(&path).map_err(|error| StartError::Bytes(error.to_string()))?),
     };
-    imports::check_bytes(&bytes)?;
+    bocage_component::check_bytes(&bytes)?;
     if ContentHash::of(&bytes) != content {
         return Err(StartError::Bytes(format!("stored content does not match hash {content}")));
     }
-    imports::check(&bytes).map(|needs| (bytes, needs))
+    bocage_component::check(&bytes).map(|needs| (bytes, needs))
 }
 
 fn mismatch(error: &wasmtime::Error) -> StartError {

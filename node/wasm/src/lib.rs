@@ -5,7 +5,6 @@
 //! the world (`keyvalue`, `output`, `outbound`).
 mod config;
 mod engine;
-mod imports;
 mod compiler;
 mod code;
 mod cache;
@@ -18,7 +17,6 @@ mod guest;
 mod limits;
 mod ticker;
 mod keyvalue;
-mod swaps;
 mod variables;
 mod logging;
 mod output;
@@ -52,15 +50,14 @@ use self::{
     scheduler::Scheduler, ticker::Ticker,
 };
 
+pub use bocage_component::{Needs, check, swaps};
 pub use compiler::{Compiler, compile};
 pub use config::WasmConfig;
-pub use imports::{Needs, check};
 pub use outbound::{
     Addresses, Connecting, Internal, Network, OUTBOUND_MAX, OUTBOUND_PER_INSTANCE_MAX, OwnAddress, PrivateNetwork,
     SystemNetwork,
 };
 pub use request::{BodyFault, GuestBody};
-pub use swaps::swaps;
 
 /// Instances that have stopped and whose last generation is still remembered; the one stopped longest ago is forgotten
 /// first. An order that is later than that would have to overtake so many others.

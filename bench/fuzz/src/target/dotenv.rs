@@ -1,7 +1,6 @@
 //! `.env` files, as `bocage secrets import` reads them.
-// The CLI has no library target.
-#[path = "../../../../cli/src/dotenv.rs"]
-mod parser;
+
+use bocage_client::dotenv as parser;
 
 use super::Target;
 

@@ -1,8 +1,8 @@
 //! A tenant's recovery kit, which people copy, paste and edit.
 
-use bocage_node::{
-    internal::{BackupUrl, Kit},
-    keyfile::{KeyFile, Kind},
+use bocage_node::keyfile::{
+    KeyFile, Kind,
+    kit::{BackupUrl, Kit},
 };
 use bocage_protocol::{identity::Keypair, time::Timestamp};
 use data_encoding::BASE32_NOPAD;

@@ -159,12 +159,12 @@ impl Mesh {
 
     /// Starts those of a node's processes that have ended, as systemd would.
     pub(crate) async fn restart(&mut self, node: &Node) -> anyhow::Result<()> {
-        for process in PROCESSES {
-            if self.pid(node, process).is_none() {
-                self.spawn(node, process)?;
-                let ready = retry(START_MAX, async || process.probe(node).await).await;
-                ready.with_context(|| format!("the {process} of {} does not start", node.operator))?;
-            }
+        // First, because a thread of one that starts may get the id of another that has ended.
+        let ended: Vec<_> = PROCESSES.into_iter().filter(|process| self.pid(node, *process).is_none()).collect();
+        for process in ended {
+            self.spawn(node, process)?;
+            let ready = retry(START_MAX, async || process.probe(node).await).await;
+            ready.with_context(|| format!("the {process} of {} does not start", node.operator))?;
         }
         Ok(())
     }

@@ -49,10 +49,16 @@ impl History {
 
     /// The longest pause that reaches into the window, with its part before the window.
     pub(crate) fn longest_pause(&self, window: &Range<Instant>) -> Duration {
+        let silence = self.longest_silence(window);
+        silence.end.saturating_duration_since(silence.start).saturating_sub(self.interval)
+    }
+
+    /// The same, with the writer's rest before it.
+    pub(crate) fn longest_silence(&self, window: &Range<Instant>) -> Range<Instant> {
         let acknowledgements = self.served.iter().map(|write| write.end).filter(|time| window.contains(time));
         let silences = [window.start].into_iter().chain(acknowledgements).map(|at| self.silence_around(at, window.end));
-        let lengths = silences.map(|silence| silence.end.saturating_duration_since(silence.start.max(self.owed_from)));
-        lengths.max().unwrap_or_default().saturating_sub(self.interval)
+        let owed = silences.map(|silence| silence.start.max(self.owed_from)..silence.end);
+        owed.max_by_key(|silence| silence.end.saturating_duration_since(silence.start)).expect("there is a first one")
     }
 
     pub(crate) fn latencies(&self, window: &Range<Instant>) -> Vec<Duration> {

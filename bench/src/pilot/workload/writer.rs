@@ -27,6 +27,7 @@ use crate::pilot::{
 
 /// A write that hangs is joined by another after this long, so that a timeout does not lengthen the measured outage.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
+const HURRIED_INTERVAL: Duration = Duration::from_millis(20);
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -40,6 +41,8 @@ pub(crate) struct Record {
     pub(crate) ledger: Ledger,
     pub(crate) history: History,
     pub(crate) timeline: Timeline,
+    /// The writer does not rest, so that even a short outage is measured.
+    pub(crate) is_hurried: bool,
     is_paused: bool,
     in_flight: usize,
 }
@@ -61,6 +64,7 @@ impl Writer {
             ledger: Ledger::default(),
             history: History::new(Instant::now(), interval),
             timeline: Timeline::new(),
+            is_hurried: false,
             is_paused: false,
             in_flight: 0,
         };
@@ -118,12 +122,15 @@ async fn write_forever(cli: Cli, target: Target, interval: Duration, record: Sha
     let mut next = Instant::now();
     loop {
         tokio::select! {
-            () = sleep_until(next.into()) => {
-                in_flight.push(write_once(&cli, &target, &record));
-                next = Instant::now() + interval.max(HEDGE_AFTER);
-            }
-            Some(()) = in_flight.next() => next = next.min(Instant::now() + interval),
+                   () = sleep_until(next.into()) => {
+                       in_flight.push(write_once(&cli, &target, &record));
+                       next = Instant::now() + interval.max(HEDGE_AFTER);
+                   }
+                   Some(()) = in_flight.next() => {
+        let rest = if record.lock().is_hurried { HURRIED_INTERVAL } else { interval };
+        next = next.min(Instant::now() + rest);
         }
+               }
     }
 }
 

@@ -1,12 +1,16 @@
 //! `bocage alias admit`: an elector's ballot for a tenant's short name.
-use bocage_node::control::roll::Motion;
+use bocage_api::roll::Motion;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::is_id,
+};
 use clap::Args;
 
 use super::tenant;
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    roll::{Elector, Known, is_id, tally, told},
+    roll::{Elector, Known, tally, told},
+    say::Results as _,
 };
 
 #[derive(Debug, Args)]

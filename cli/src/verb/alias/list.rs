@@ -1,8 +1,12 @@
 //! `bocage alias list`
-use bocage_node::control::roll::Roll;
+use bocage_api::roll::Roll;
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 
-use crate::{failure::Failure, invocation::Invocation, roll::Elector, say};
+use crate::{
+    roll::Elector,
+    say::{self, Results as _},
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
@@ -17,7 +21,7 @@ impl List {
             if aliases.is_empty() {
                 return "No aliases yet. Request one: bocage alias request NAME\n".to_owned();
             }
-            let row = |alias: &bocage_node::control::roll::Alias| {
+            let row = |alias: &bocage_api::roll::Alias| {
                 let since = alias.since_ms.map(say::time).unwrap_or_default();
                 [alias.name.clone(), alias.tenant.clone(), alias.tenant_id.clone(), since]
             };

@@ -5,9 +5,13 @@ mod list;
 mod request;
 mod requests;
 
-use bocage_node::{
-    control::roll::{Alias as Named, Motion},
+use bocage_api::{
     keyfile::KeyFile,
+    roll::{Alias as Named, Motion},
+};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
 };
 use bocage_protocol::{
     charter::{Matter, Papers},
@@ -16,8 +20,6 @@ use bocage_protocol::{
 use clap::Subcommand;
 
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::{Known, read},
     say,
 };

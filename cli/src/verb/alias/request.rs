@@ -1,5 +1,9 @@
 //! `bocage alias request`: signed here with the tenant's key; electors answer when they like.
-use bocage_node::{control::roll::Roll, settings::wall};
+use bocage_api::{roll::Roll, time::wall};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{
     charter::{Matter, Motion, check_alias},
     id::ContentHash,
@@ -10,10 +14,8 @@ use serde_json::json;
 
 use super::taken;
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::{names, read, stands},
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]

@@ -1,16 +1,15 @@
 //! `bocage alias requests`
-use bocage_node::{
-    control::roll::{Motion, Roll},
-    settings::wall,
+use bocage_api::{
+    roll::{Motion, Roll},
+    time::wall,
 };
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 
 use super::tenant;
 use crate::{
-    failure::Failure,
-    invocation::Invocation,
     roll::{Elector, names, stands},
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]

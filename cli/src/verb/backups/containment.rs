@@ -1,18 +1,21 @@
 //! Refuses a target that is part of the app's own backups, each of which would then contain all earlier ones.
 
-use bocage_backup::{Target, internal::bucket_and_key_id};
-use bocage_node::hosting::buckets::keys::KeyId;
-
-use crate::{
-    authority::Owned,
-    failure::{Exit, Failure},
-    say,
-    verb::bucket::Account,
+use bocage_api::{
+    bucket_keys::KeyId,
+    words::{AppKind, Code},
 };
+use bocage_backup::{Target, internal::bucket_and_key_id};
+use bocage_client::{
+    authority::Owned,
+    buckets::storage::Account,
+    failure::{Exit, Failure},
+};
+
+use crate::say;
 
 /// Follows the backups from `target` through the tenant's buckets, and fails if they return to `app`.
 pub(super) async fn must_be_outside(app: &Owned, name: &str, target: &Target) -> Result<(), Failure> {
-    if app.control.app_status(app.cell).await?.kind != "bucket" {
+    if app.control.app_status(app.cell).await?.kind() != AppKind::Bucket {
         return Ok(());
     }
     let account = Account { control: &app.control, tenant: &app.tenant };
@@ -37,7 +40,7 @@ pub(super) async fn must_be_outside(app: &Owned, name: &str, target: &Target) ->
         }
         match Owned::new(&app.control, &app.tenant, cell).backup_access(&holder).await {
             Ok(access) => next = access.target,
-            Err(failure) if failure.code == "no-backups" => return Ok(()),
+            Err(failure) if failure.code() == Code::NoBackups => return Ok(()),
             Err(failure) => {
                 say::warning(format!("cannot check that {holder} is not backed up into {name}: {}", failure.what));
                 return Ok(());

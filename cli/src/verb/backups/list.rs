@@ -3,10 +3,11 @@
 use std::{fmt::Write as _, time::Duration};
 
 use bocage_backup::{Entry, Kind};
+use bocage_client::{failure::Failure, invocation::Invocation, vault};
 use serde::Serialize;
 
 use super::Opened;
-use crate::{failure::Failure, invocation::Invocation, say, vault};
+use crate::say::{self, Results as _};
 
 #[derive(Serialize)]
 struct Listed {

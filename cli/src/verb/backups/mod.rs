@@ -10,19 +10,19 @@ mod restore;
 
 use std::{fmt::Write as _, path::PathBuf, time::Duration};
 
+use bocage_api::{backups::BackupStatus, words::Code};
 use bocage_backup::Reader;
-use bocage_node::control::backups::BackupStatus;
-use clap::{Args, Subcommand};
-
-pub(super) use self::set::resume;
-pub(crate) use self::set::{ROOTS_BYTES_MAX, install, limited_target};
-use crate::{
+use bocage_client::{
     authority::Owned,
     failure::{Exit, Failure},
     invocation::Invocation,
-    say,
     vault::{Keys, Location},
 };
+use clap::{Args, Subcommand};
+
+use crate::say::{self, period};
+
+pub(super) use self::set::resume;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Backups {
@@ -94,7 +94,7 @@ impl Which {
             };
             let (access, app) = Box::pin(found).await.map_err(|failure: Failure| match failure.exit {
                 Exit::Unauthorised => failure,
-                _ if failure.code == "no-backups" => {
+                _ if failure.code() == Code::NoBackups => {
                     failure.next("switch them on with `bocage backups set`, or name the URL of earlier ones")
                 }
                 _ => {
@@ -106,7 +106,7 @@ impl Which {
         };
         let target = location.target.to_string();
         let reader = location.open(&keys).await.map_err(|failure| match &app {
-            Some(_) if failure.code == "target-denied" => failure.next(format!(
+            Some(_) if failure.code() == Code::TargetDenied => failure.next(format!(
                 "the app's stored credentials were used. Set the AWS_* variables, and replace them: bocage backups set \
                  {} {target}",
                 self.of
@@ -114,7 +114,7 @@ impl Which {
             _ => failure,
         })?;
         if let Some(present) = at.tenant().ok().and_then(|tenant| keys.present_only(&tenant))
-            && location.open(&present).await.is_err_and(|failure| failure.code == "wrong-key")
+            && location.open(&present).await.is_err_and(|failure| failure.code() == Code::WrongKey)
         {
             say::warning(format!(
                 "your present key does not open these backups. To add it: bocage backups set APP {target}"
@@ -142,11 +142,4 @@ pub(super) fn describe(status: &BackupStatus) -> String {
         }
     }
     say::printable(&text)
-}
-
-pub(crate) fn period(time: Duration) -> String {
-    match time.as_secs() {
-        seconds @ 172_800.. if seconds.is_multiple_of(86_400) => format!("{} days", seconds / 86_400),
-        _ => say::duration(time),
-    }
 }

@@ -2,18 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use clap::Args;
-use http::Method;
-
-use crate::{
+use bocage_api::words::Code;
+use bocage_client::{
     authority::Owned,
     changes::Changes,
     control,
     failure::{Exit, Failure},
     invocation::Invocation,
-    say, vault,
+    vault,
 };
+use bytes::Bytes;
+use clap::Args;
+use http::Method;
+
+use crate::say::{self, Results as _};
 
 /// The wait for a backup while no node is known to be making it.
 const UNCLAIMED_MAX: Duration = Duration::from_mins(2);
@@ -48,7 +50,9 @@ pub(super) async fn wait(app: &Owned, name: &str, request: Option<u64>) -> Resul
         match app.control.full_status(app.cell).await.map(|it| it.backups) {
             Ok(Some(status)) if status.answered >= request => {
                 if let Some(error) = status.error.as_ref().filter(|_| request.is_some()) {
-                    return Err(Failure::new(Exit::Failed, "backup", format!("the backup failed: {error}")).next(look));
+                    return Err(
+                        Failure::new(Exit::Failed, Code::Backup, format!("the backup failed: {error}")).next(look)
+                    );
                 }
                 say.result(&status, |status| match status.last.as_ref().filter(|_| request.is_some()) {
                     Some(it) => format!(

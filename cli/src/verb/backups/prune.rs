@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
+use bocage_api::time::wall;
 use bocage_backup::{Pruned, Retention};
-use bocage_node::settings::wall;
-use clap::Args;
-use serde_json::json;
-
-use super::{Opened, Which, list::Backup, period, warn_of_bucket_settings};
-use crate::{
+use bocage_client::{
     confirm::{self, Answer},
     failure::{Exit, Failure},
     invocation::Invocation,
+    vault,
+};
+use clap::Args;
+use serde_json::json;
+
+use super::{Opened, Which, list::Backup, warn_of_bucket_settings};
+use crate::{
     quantity::Time,
-    say, vault,
+    say::{self, Results as _, period},
 };
 
 #[derive(Debug, Args)]

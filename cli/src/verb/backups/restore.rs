@@ -2,19 +2,21 @@
 
 use std::path::PathBuf;
 
+use bocage_api::operations::OperationState;
 use bocage_backup::EntryId;
-use bocage_node::internal::OperationState;
+use bocage_client::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    restore::{self, InPlace, Source, directory, operation},
+    vault::{Point, When},
+};
 use clap::Args;
 use serde_json::{Value, json};
 
 use super::Which;
 use crate::{
-    authority::Owned,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    restore::{self, InPlace, Source, directory, operation},
-    say,
-    vault::{Point, When},
+    say::{self, Results as _},
     verb::{
         logs::Since,
         volumes::{self, Confirmed},

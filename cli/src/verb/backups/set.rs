@@ -2,35 +2,36 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bocage_backup::{Kind, Reader, Target, internal::with_credentials};
-use bocage_node::{backups::format::Access, public::Sealed, settings::wall};
+use bocage_api::{backup_format::Access, time::wall, words::Code};
+use bocage_backup::{Kind, Reader, internal::with_credentials};
+use bocage_client::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    vault::{
+        self, Keys, Location,
+        access::{for_nodes, install, limited_target, put},
+    },
+};
 use bocage_protocol::{
     app::{
         backup::{EVERY_MIN, PERIOD_MAX, Plan},
         certificates::SealedKey,
     },
-    codec::{self, Blob},
+    codec::Blob,
     quantity::{self, QuantityError},
     time::Timestamp,
 };
 use clap::Args;
-use http::Method;
 use serde_json::json;
 
-use super::{Recovery, containment::must_be_outside, now, period, prune::confirm_loss, warn_of_bucket_settings};
+use super::{Recovery, containment::must_be_outside, now, prune::confirm_loss, warn_of_bucket_settings};
 use crate::{
-    authority::Owned,
-    failure::{Exit, Failure},
-    invocation::Invocation,
     quantity::Time,
-    say,
-    vault::{self, Keys, Location},
-    verb::secrets::set as secrets,
+    say::{self, Results as _, period},
 };
 
 const DAY: Duration = Duration::from_hours(24);
-/// An `AWS_CA_BUNDLE` that is passed on to an app's nodes. A larger one is taken for the system's own.
-pub(crate) const ROOTS_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -151,58 +152,12 @@ async fn checked_access(at: &Invocation, deleted: &Owned, name: &str) -> Result<
     match Location::from(access.clone()).open(&Keys::load(at, &[])?).await {
         Ok(reader) => access.key = reader.writer_key(),
         // The nodes keep trying, and the app's health shows it meanwhile.
-        Err(failure) if matches!(&failure.code[..], "target-unreachable" | "target-denied" | "backup") => {
+        Err(failure) if matches!(failure.code(), Code::TargetUnreachable | Code::TargetDenied | Code::Backup) => {
             say::warning(format!("the backups of {name} continue once their target accepts them: {}", failure.what));
         }
         Err(failure) => return Err(failure),
     }
     Ok(access)
-}
-
-pub(crate) async fn install(app: &Owned, name: &str, own: Access, every: Duration) -> Result<(), Failure> {
-    let (target, keep, theirs) = (own.target.to_string(), own.keep, for_nodes(&own));
-    let [own, theirs] = [own, theirs].map(|mut access| {
-        access.roots.take_if(|roots| roots.len() > ROOTS_BYTES_MAX);
-        codec::encode(&access)
-    });
-    let holders = secrets::holders(&secrets::sealed(&app.control, app.cell).await?).into_iter().collect();
-    let own = vault::seal_settings(&app.tenant.key.keys, app.cell, &own);
-    put(app, Some(Plan::new(target.clone(), every, keep, Sealed::new(&theirs, &holders).into(), own))).await?;
-    let [every, keep] = [every, keep].map(period);
-    app.control.say.step(format!("{name} is backed up to {target} every {every}, and each backup is kept for {keep}."));
-    Ok(())
-}
-
-/// With the nodes' own credentials, if they have any.
-fn for_nodes(own: &Access) -> Access {
-    let mut theirs = own.clone();
-    theirs.target = theirs.limited.take().unwrap_or(theirs.target);
-    theirs
-}
-
-async fn put(app: &Owned, plan: Option<Plan>) -> Result<(), Failure> {
-    app.control.call(Method::PUT, &app.backups_path(), codec::encode(&plan).0).await.map(drop)
-}
-
-/// The target with the nodes' own key, if one is given.
-pub(crate) fn limited_target(url: &str) -> Result<Option<Target>, Failure> {
-    let var = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    let (id, secret) = ("BOCAGE_BACKUP_ACCESS_KEY_ID", "BOCAGE_BACKUP_SECRET_ACCESS_KEY");
-    if var(id).is_some() != var(secret).is_some() {
-        return Err(
-            Failure::new(Exit::Usage, "target", format!("only one of {id} and {secret} is set")).next("set both")
-        );
-    }
-    if var(id).is_none() && var("AWS_SESSION_TOKEN").is_some() {
-        say::warning(format!("backups will fail when AWS_SESSION_TOKEN expires: give the nodes a lasting key in {id}"));
-    }
-    let theirs = |name: &str| match name {
-        "AWS_ACCESS_KEY_ID" => var(id),
-        "AWS_SECRET_ACCESS_KEY" => var(secret),
-        "AWS_SESSION_TOKEN" => None,
-        _ => var(name),
-    };
-    Ok(var(id).map(|_| Target::from_env(url, theirs)).transpose()?)
 }
 
 /// Otherwise "the newest backup" would be ambiguous, and each app would expire the other's.

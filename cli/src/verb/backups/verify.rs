@@ -1,14 +1,15 @@
 //! `bocage backups verify`.
 
 use bocage_backup::{Error, Kind};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    vault,
+};
 use serde_json::json;
 
 use super::Opened;
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say, vault,
-};
+use crate::say::{self, Results as _};
 
 /// Problems that `backups verify` prints.
 const SHOWN_MAX: usize = 40;

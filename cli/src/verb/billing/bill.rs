@@ -2,22 +2,19 @@
 
 use std::process::ExitCode;
 
-use bocage_protocol::id::TenantId;
-use clap::{Args, Subcommand};
-
-use super::{
-    books::Books,
-    verify::Verify,
-    view::{self, View},
-};
-use crate::{
+use bocage_client::{
     authority::Owned,
+    billing::{self, books::Books},
     control::Control,
     deleted,
     failure::{Exit, Failure},
     group::Group,
     invocation::Invocation,
 };
+use bocage_protocol::id::TenantId;
+use clap::{Args, Subcommand};
+
+use super::{verify::Verify, view::View};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -75,7 +72,7 @@ impl Bill {
             }
         }
         let code = self.view.show(&books, ledger, None)?;
-        books.estimates.values().for_each(|it| view::warn(&it.statement.app, &it.into()));
+        books.estimates.values().for_each(|it| billing::warn(&it.statement.app, &it.into()));
         Ok(code)
     }
 }

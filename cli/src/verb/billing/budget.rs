@@ -1,14 +1,15 @@
 //! `bocage budget APP [AMOUNT]`: shows or sets an app's monthly budget.
 
-use bocage_protocol::{cell::billing::Amount, quantity, resources::Money};
-use clap::Args;
-
-use super::{terms, view};
-use crate::{
+use bocage_client::{
     authority::Owned,
+    billing::{self, terms},
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+use bocage_protocol::{cell::billing::Amount, quantity, resources::Money};
+use clap::Args;
+
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -42,7 +43,7 @@ impl Budget {
             }
             None => format!("{} has no budget\n", self.app),
         });
-        view::warn(&self.app, &standing);
+        billing::warn(&self.app, &standing);
         Ok(())
     }
 }

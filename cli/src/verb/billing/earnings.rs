@@ -2,13 +2,16 @@
 
 use std::process::ExitCode;
 
+use bocage_client::{
+    billing::books::{Books, earning_node, parse_id},
+    failure::Failure,
+    invocation::Invocation,
+    whose::Whose,
+};
 use clap::Args;
 
-use super::{
-    books::{Books, earning_node, parse_id},
-    view::View,
-};
-use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
+use super::view::View;
+use crate::say;
 
 #[derive(Debug, Args)]
 pub(crate) struct Earnings {

@@ -6,8 +6,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use bocage_api::durable;
 use bocage_billing::{Buyer, Invoice as Issued, InvoiceOrder, InvoiceRequest, VatRate, text::plain};
-use bocage_node::durable;
+use bocage_client::{
+    billing::books::{Books, earning_node, parse_id},
+    control::{self, Control, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::{Whose, is_id},
+};
 use bocage_protocol::{
     cell::billing::{Amount, Month, Statement},
     id::OperatorId,
@@ -17,18 +24,8 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::json;
 
-use super::{
-    books::{Books, earning_node, parse_id},
-    view,
-};
-use crate::{
-    control::{self, Control, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    roll::is_id,
-    say,
-    verb::offer::Whose,
-};
+use super::view;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

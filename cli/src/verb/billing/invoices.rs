@@ -3,20 +3,21 @@
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::PathBuf};
 
 use bocage_billing::{Balance, CreditOrder, PaymentOrder, text::plain};
+use bocage_client::{
+    billing::books::earning_node,
+    control::{self, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::explain_old_node,
+    whose::Whose,
+};
 use bocage_protocol::cell::billing::Amount;
 use clap::{Args, Subcommand};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{books::earning_node, invoice::deliver};
-use crate::{
-    authority::explain_old_node,
-    control::{self, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-    verb::offer::Whose,
-};
+use super::invoice::deliver;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(

@@ -1,14 +1,16 @@
 //! The subcommands about money. `books` fetches statements for all of them, and `view` prints reports.
 
-pub(crate) mod books;
 pub(crate) mod view;
-pub(crate) mod terms;
 pub(crate) mod bill;
 mod verify;
 pub(crate) mod budget;
+#[cfg(feature = "node")]
 pub(crate) mod earnings;
+#[cfg(feature = "node")]
 pub(crate) mod invoice;
+#[cfg(feature = "node")]
 pub(crate) mod invoices;
+#[cfg(feature = "node")]
 pub(crate) mod settle;
 
 use std::{
@@ -20,26 +22,10 @@ use std::{
 use bocage_billing::{
     Error, Ledger,
     file::{self, STATEMENT_FILE_BYTES_MAX},
-    text::plain,
 };
+use bocage_client::failure::Failure;
 
-use crate::{
-    failure::{Exit, Failure},
-    say,
-};
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        let code = match error {
-            Error::Invalid(_) | Error::Overflow => "invalid",
-            Error::Duplicated(_) => "duplicated",
-            Error::Replayed(..) => "replayed",
-            Error::MixedCurrencies(..) => "mixed-currencies",
-            Error::Io(..) => "io",
-        };
-        Self::new(Exit::Failed, code, plain(&error.to_string()))
-    }
-}
+use crate::say;
 
 /// Puts the file's name in front of any error.
 fn read<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, Error>) -> Result<T, Failure> {
@@ -64,20 +50,6 @@ fn read_statements(
         read(path, |bytes| file::parse(bytes)?.entries().try_for_each(|entry| add(&mut ledger, entry.clone())))?;
     }
     Ok(ledger)
-}
-
-fn warn_of_left_out(count: usize) {
-    if count > 0 {
-        let statements = say::counted(count, "unconfirmed statement");
-        say::warning(format!("left out {statements}, whose signers may not be the app's voters"));
-    }
-}
-
-fn shed_excess(ledger: &mut Ledger) {
-    let count = ledger.shed_excess();
-    if count > 0 {
-        say::warning(format!("left out {} with amounts or times too large to add", say::counted(count, "statement")));
-    }
 }
 
 fn warn_of_unconfirmed(ledger: &Ledger) {

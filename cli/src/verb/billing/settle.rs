@@ -2,8 +2,14 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
+use bocage_api::time::wall;
 use bocage_billing::{Settlement, text::plain};
-use bocage_node::settings::wall;
+use bocage_client::{
+    billing::books::{Books, earning_node},
+    failure::Failure,
+    invocation::Invocation,
+    whose::Whose,
+};
 use bocage_protocol::{
     cell::billing::{Amount, Month},
     quantity,
@@ -11,16 +17,8 @@ use bocage_protocol::{
 };
 use clap::Args;
 
-use super::{
-    books::{Books, earning_node},
-    view,
-};
-use crate::{
-    failure::Failure,
-    invocation::Invocation,
-    say::{self, Format},
-    verb::offer::Whose,
-};
+use super::view;
+use crate::say::{self, Format, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -65,10 +63,10 @@ impl Settle {
                 left_out.insert(entry.statement.id);
                 Ok(())
             })?;
-            super::warn_of_left_out(left_out.len());
+            bocage_client::billing::warn_of_left_out(left_out.len());
             ledger
         };
-        super::shed_excess(&mut ledger);
+        bocage_client::billing::shed_excess(&mut ledger);
         let settlement = Settlement::new(&ledger, self.period, &previous, self.currency)?;
         ledger.retain(|it| settlement.statements.contains(&it.id));
         super::warn_of_unconfirmed(&ledger);

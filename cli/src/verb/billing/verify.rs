@@ -6,15 +6,15 @@ use std::{
 };
 
 use bocage_billing::{Entry, Ledger, Report, Selection, text::plain};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{cell::billing::Amount, quantity, resources::Currency};
 use clap::Args;
 use serde_json::json;
 
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say::{self, Format},
-};
+use crate::say::{self, Format};
 
 #[derive(Debug, Args)]
 pub(super) struct Verify {

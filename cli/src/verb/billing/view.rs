@@ -8,11 +8,15 @@ use std::{
     str::FromStr,
 };
 
+use bocage_api::{durable, time::wall};
 use bocage_billing::{
     Ledger, Report, Row, Selection, file, margin,
     text::{percent, plain},
 };
-use bocage_node::{billing::Standing, durable, settings::wall};
+use bocage_client::{
+    billing::books::Books,
+    failure::{Exit, Failure},
+};
 use bocage_protocol::{
     cell::billing::{Amount, Month, Statement},
     id::OperatorId,
@@ -22,14 +26,7 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::json;
 
-use super::books::Books;
-use crate::{
-    failure::{Exit, Failure},
-    say::{self, Format},
-};
-
-/// The share of a budget, in percent, from which it warns.
-const BUDGET_WARNING: u128 = 80;
+use crate::say::{self, Format};
 
 #[derive(Debug, Args)]
 pub(super) struct View {
@@ -184,27 +181,4 @@ fn passed_on_table(report: &Report) -> Option<String> {
     let (table, total) =
         (say::table(["APP", "TENANT", "OPERATOR", "AMOUNT"], rows), Amount { micros: report.total_micros, currency });
     Some(format!("\nYou also invoice your tenants for {total}, which you owe to other operators:\n{table}"))
-}
-
-/// Warns of a budget that is nearly used, and of a suspension.
-pub(crate) fn warn(app: &str, standing: &Standing) {
-    let app = plain(app);
-    if let Some(budget) = &standing.budget
-        && let Ok(currency) = budget.currency.parse()
-        && u128::from(budget.spent_micros) * 100 >= u128::from(budget.limit_micros) * BUDGET_WARNING
-    {
-        let [spent, limit] = [budget.spent_micros, budget.limit_micros].map(|micros| Amount { micros, currency });
-        let effect = if spent.micros >= limit.micros { "cannot grow" } else { "will stop growing at the limit" };
-        say::warning(format!(
-            "{app} has used {spent} of its monthly budget of {limit}, and {effect}: bocage budget {app} AMOUNT"
-        ));
-    }
-    if let Some(notice) = &standing.suspension {
-        let (hoster, from) = (plain(standing.billing_hoster.as_deref().unwrap_or_default()), say::time(notice.from_ms));
-        let state = if notice.in_force { "has suspended" } else { "will suspend" };
-        say::warning(format!(
-            "{hoster} {state} {app} from {from}: {}. Its data stays available: bocage export {app}",
-            plain(&notice.reason)
-        ));
-    }
 }

@@ -1,15 +1,13 @@
 //! The flags that limit a new key.
 
-use bocage_s3::{Right, Rights};
+use bocage_client::failure::{Exit, Failure};
+use bocage_formats::rights::{Right, Rights};
 use clap::{
     Args,
     builder::{NonEmptyStringValueParser, PossibleValuesParser},
 };
 
-use crate::{
-    failure::{Exit, Failure},
-    say,
-};
+use crate::say;
 
 #[derive(Debug, Args)]
 pub(super) struct Access {

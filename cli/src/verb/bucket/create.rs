@@ -2,8 +2,19 @@
 
 use std::{str::FromStr, time::Duration};
 
+use bocage_api::{
+    buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE},
+    words::Code,
+};
 use bocage_blob::{Builder, Owner};
-use bocage_node::hosting::buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE};
+use bocage_client::{
+    addresses,
+    buckets::storage::{Account, Storage, taken},
+    deployment,
+    failure::{Exit, Failure},
+    project::manifest,
+    upload::Content,
+};
 use bocage_protocol::{
     capacity::Capabilities,
     cell::{Release, TenantAction, rollout::Intent, shards::COLD_AFTER_VARIABLE},
@@ -11,13 +22,10 @@ use bocage_protocol::{
 };
 use clap::Args;
 
-use super::{Account, keys, storage::Storage};
+use super::keys;
 use crate::{
-    failure::{Exit, Failure},
-    manifest,
     quantity::{Bytes, Time},
-    upload::Content,
-    verb::{deploy, domains::report},
+    say::Results as _,
 };
 
 /// A server-side copy of 5 GiB sends the client nothing until it ends.
@@ -67,13 +75,13 @@ impl Settings {
         let (id, secret) = storage.add_key(name, "default", false, None).await?;
         keys::show(
             account.control.say,
-            storage.endpoint(report::FIRST_CERTIFICATE_MAX).await?,
+            storage.endpoint(addresses::FIRST_CERTIFICATE_MAX).await?,
             Some(name),
             &id,
             &secret,
         );
         match pool {
-            Some(pool) => keys::link(&pool, &[storage]).await,
+            Some(pool) => bocage_client::buckets::keys::link(&pool, &[storage]).await,
             None => Ok(()),
         }
     }
@@ -106,18 +114,20 @@ impl Settings {
             return Err(taken(&app));
         }
         content
-            .upload(&crate::control::Control { say: crate::say::Say { quiet: true, ..control.say }, ..control.clone() })
+            .upload(&bocage_client::control::Control {
+                say: crate::say::Say { quiet: true, ..control.say },
+                ..control.clone()
+            })
             .await?;
-        let deployed =
-            deploy::found(control, tenant, &app, &content, release, Intent::default()).await.map_err(|failure| {
-                match failure.code.as_str() {
-                    "unplaceable" => failure.next(UNPLACEABLE),
-                    _ => failure,
-                }
-            })?;
-        deploy::tell_voters(control, &deployed).await;
+        let deployed = deployment::found(control, tenant, &app, &content, release, Intent::default()).await.map_err(
+            |failure| match failure.code() {
+                Code::Unplaceable => failure.next(UNPLACEABLE),
+                _ => failure,
+            },
+        )?;
+        deployment::tell_voters(control, &deployed).await;
         let cell = deployed.cell.parse().expect("a node names cells by their ids");
-        deploy::until_running(control, cell, deployed.release).await?;
+        deployment::until_running(control, cell, deployed.release).await?;
         Ok(Storage { account, app, cell, host: deployed.host })
     }
 
@@ -159,27 +169,4 @@ impl Settings {
         release.policy.replica.disk_bytes = INDEX_DISK_BYTES;
         Ok(TenantAction::Release(Box::new(release)))
     }
-}
-
-impl<'a> Account<'a> {
-    /// Whether a bucket with a cell of its own may have this name. Returns the pool, if there is one.
-    pub(super) async fn check_name(self, name: &str) -> Result<Option<Storage<'a>>, Failure> {
-        if !bocage_s3::is_bucket_name(name) || name.contains('.') {
-            return Err(Failure::new(Exit::Usage, "name", format!("invalid bucket name {name:?}"))
-                .next("use 3 to 63 of a-z, 0-9 and -, with no - at either end"));
-        }
-        match self.storage(POOL).await? {
-            Some(pool) if pool.has(name).await? => Err(taken(name)),
-            pool => Ok(pool),
-        }
-    }
-}
-
-fn taken(name: &str) -> Failure {
-    let next = if name == POOL {
-        "tenant-wide keys need that name: deploy the app under another".into()
-    } else {
-        format!("choose another name, or get a key for the bucket: bocage bucket keys create {name}")
-    };
-    Failure::new(Exit::Conflict, "exists", format!("you already have a bucket or an app named {name}")).next(next)
 }

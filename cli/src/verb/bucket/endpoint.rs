@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use bocage_node::public::S3Endpoint;
+use bocage_api::addresses::S3Endpoint;
+use bocage_client::{
+    addresses::FIRST_CERTIFICATE_MAX,
+    control::{self, Control, Repeat},
+};
 use bocage_protocol::id::NodeId;
 
-use crate::{
-    control::{self, Control, Repeat},
-    say,
-    verb::domains::report::FIRST_CERTIFICATE_MAX,
-};
+use crate::say;
 
 /// Warns of each node that has none. The key exists by now, so nothing here may keep its secret from being shown.
 pub(super) async fn secure(control: &Control, nodes: &[NodeId]) -> Vec<String> {

@@ -2,27 +2,30 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bocage_node::hosting::buckets::{
-    POOL,
-    keys::{self, Key, KeyId, Keyring, Scope},
+use bocage_api::{
+    bucket_keys::{self, Key, KeyId, Keyring, Scope},
+    buckets::POOL,
 };
+use bocage_client::{
+    addresses,
+    buckets::{
+        keys::link,
+        storage::{Account, Storage},
+    },
+    failure::{Exit, Failure},
+    old_nodes,
+};
+use bocage_formats::rights::Rights;
 use bocage_protocol::{cell::state::RULES_OF_INDEX_2, id::NodeId};
-use bocage_s3::Rights;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::{
-    Account,
     access::{self, Access},
     create::Settings,
     endpoint,
-    storage::Storage,
 };
-use crate::{
-    failure::{Exit, Failure},
-    say::{self, Say},
-    verb::deploy,
-};
+use crate::say::{self, Results as _, Say};
 
 /// The name of an access key.
 const NAME_BYTES_MAX: usize = 100;
@@ -89,8 +92,7 @@ impl Create {
                 .next("name a bucket, or pass --tenant"));
         }
         let (rights, storage) = (self.access.rights()?, account.bucket(bucket).await?);
-        if rights.is_some()
-            && account.control.app_status(storage.cell).await?.cells.iter().any(|it| it.rules < RULES_OF_INDEX_2)
+        if rights.is_some() && !old_nodes::has_rules(&account.control.app_status(storage.cell).await?, RULES_OF_INDEX_2)
         {
             return Err(Failure::new(
                 Exit::Failed,
@@ -113,10 +115,11 @@ impl Create {
     }
 
     async fn for_tenant(self, account: Account<'_>) -> Result<(), Failure> {
-        let (control, secret) = (account.control, keys::new_secret());
+        let (control, secret) = (account.control, bucket_keys::new_secret());
         let here: Vec<NodeId> = control.status().await?.node_id.parse().into_iter().collect();
         let named = if self.gateway.is_empty() { &here } else { &self.gateway };
-        let sealed = named.iter().map(|node| Some((*node, keys::seal_to(*node, &secret)?))).collect::<Option<_>>();
+        let sealed =
+            named.iter().map(|node| Some((*node, bucket_keys::seal_to(*node, &secret)?))).collect::<Option<_>>();
         let sealed =
             sealed.ok_or_else(|| Failure::new(Exit::Usage, "gateway", "a gateway's id is not a node's key"))?;
         let pool = match account.storage(POOL).await? {
@@ -143,12 +146,12 @@ impl Create {
             }
         };
         let (id, key) = (
-            keys::tenant_key_id(account.tenant.id(), &secret),
+            bucket_keys::tenant_key_id(account.tenant.id(), &secret),
             Key::new(self.name, self.access.read_only, Scope::Tenant(sealed)),
         );
         pool.change_keys(|keys| drop(keys.keys.insert(id.clone(), key.clone()))).await?;
         link(&pool, &account.all().await?).await?;
-        let (edge, is_here) = (deploy::edge_of(control).await?, named.iter().any(|node| here.contains(node)));
+        let (edge, is_here) = (addresses::edge_of(control).await?, named.iter().any(|node| here.contains(node)));
         let secure = endpoint::secure(control, named).await;
         // A demo's hostnames resolve only in browsers and curl, and few clients trust its CA.
         let public = secure.iter().find(|url| !url.contains(".localhost")).cloned();
@@ -159,57 +162,6 @@ impl Create {
             .say
             .step(format!("It works only at the edge of {}, whose operator can use it too.", named.join(" or ")));
         Ok(())
-    }
-}
-
-impl Storage<'_> {
-    /// Returns the id and the secret.
-    pub(super) async fn add_key(
-        &self,
-        bucket: &str,
-        name: &str,
-        read_only: bool,
-        rights: Option<Rights>,
-    ) -> Result<(String, String), Failure> {
-        let (id, secret) = (keys::bucket_key_id(self.account.tenant.id(), &self.app), keys::new_secret());
-        let key = Key::new(name.into(), read_only, Scope::Bucket { bucket: bucket.into(), secret: secret.clone() });
-        let add = |keys: &mut Keyring| {
-            keys.keys.insert(id.clone(), key.clone());
-            keys.rights.extend(rights.clone().map(|it| (id.clone(), it)));
-        };
-        self.change_keys(add).await?;
-        Ok((id, secret))
-    }
-}
-
-/// Opens buckets to all tenant-wide keys. The pool lists them first, so that a revocation finds every delegation.
-pub(super) async fn link(pool: &Storage<'_>, buckets: &[Storage<'_>]) -> Result<(), Failure> {
-    let buckets = || buckets.iter().filter(|bucket| bucket.app != POOL);
-    pool.change_keys(|keys| keys.linked.extend(buckets().map(|bucket| bucket.app.clone()))).await?;
-    let mut delegations = pool.keys().await?.keys;
-    delegations.retain(|_, key| key.gateways().is_some());
-    for bucket in buckets() {
-        bucket.change_keys(|keys| keys.keys.extend(delegations.clone())).await?;
-    }
-    Ok(())
-}
-
-impl Account<'_> {
-    /// Goes on past a bucket that fails, so that it cannot keep the key alive in the others.
-    pub(super) async fn revoke_delegations(
-        self,
-        pool: &Storage<'_>,
-        is_revoked: impl Fn(&str) -> bool,
-    ) -> Result<(), Failure> {
-        let revoke = |keys: &mut Keyring| keys.keys.retain(|id, key| key.gateways().is_none() || !is_revoked(id));
-        let mut result = pool.change_keys(revoke).await;
-        for name in pool.keys().await?.linked {
-            result = result.and(match self.storage(&name).await {
-                Ok(Some(bucket)) => bucket.change_keys(revoke).await,
-                other => other.map(drop),
-            });
-        }
-        result.map_err(|failure| failure.next("repeat the command, so that every bucket drops the key"))
     }
 }
 
@@ -278,7 +230,7 @@ pub(super) fn show(say: Say, endpoint: impl Into<Option<String>>, bucket: Option
 fn show_all(say: Say, endpoint: Option<&str>, secure: &[String], bucket: Option<&str>, id: &str, secret: &str) {
     let fields = [
         ("endpoint", "AWS_ENDPOINT_URL", endpoint),
-        ("region", "AWS_REGION", Some(bocage_s3::REGION)),
+        ("region", "AWS_REGION", Some(bocage_formats::bucket::REGION)),
         ("bucket", "BUCKET_NAME", bucket),
         ("access_key_id", "AWS_ACCESS_KEY_ID", Some(id)),
         ("secret_access_key", "AWS_SECRET_ACCESS_KEY", Some(secret)),

@@ -1,23 +1,19 @@
 //! `bocage bucket`: S3 buckets and their keys.
 
-pub(crate) mod attach;
 mod create;
 mod endpoint;
 mod keys;
 mod access;
-mod restore;
 mod retention;
 mod snapshots;
 mod status;
-mod storage;
 
-use clap::Subcommand;
-
-pub(crate) use self::storage::Account;
-use crate::{
+use bocage_client::{
+    buckets::storage::Account,
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Bucket {

@@ -1,6 +1,13 @@
 //! `bocage bucket retention`.
 
-use bocage_node::hosting::buckets::POOL;
+use bocage_api::buckets::POOL;
+use bocage_client::{
+    buckets::storage::Account,
+    confirm::{self, Answer},
+    control,
+    failure::{Exit, Failure},
+    old_nodes::explain_old_node,
+};
 use bocage_protocol::{
     cell::bucket::BucketRetention,
     time::{Timestamp, millis},
@@ -8,14 +15,9 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::json;
 
-use super::Account;
 use crate::{
-    authority::explain_old_node,
-    confirm::{self, Answer},
-    control,
-    failure::{Exit, Failure},
     quantity::Time,
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]
@@ -50,7 +52,7 @@ impl Retention {
                 self.confirm(new)?;
             }
             // Never the node's figure, with which it could have the tenant sign a purge.
-            new.purged = if self.purge { bocage_node::settings::wall() } else { Timestamp(0) };
+            new.purged = if self.purge { bocage_api::time::wall() } else { Timestamp(0) };
             control.submit(storage.cell, &tenant.command(Some(storage.cell), new.action())).await?;
         }
         let purged = if self.purge { "Its replicas are deleting the existing snapshots.\n" } else { "" };

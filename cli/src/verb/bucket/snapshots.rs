@@ -5,9 +5,16 @@ use std::{
     time::Duration,
 };
 
-use bocage_node::hosting::buckets::POOL;
+use bocage_api::buckets::POOL;
+use bocage_client::{
+    buckets::storage::Account,
+    control::{self, Control, Repeat, encode, hosts},
+    failure::{Exit, Failure},
+    old_nodes::explain_old_node,
+    status,
+};
+use bocage_formats::bucket::Snapshot;
 use bocage_protocol::{cell::shards::SHARDS_NEEDED, id::CellId};
-use bocage_s3::Snapshot;
 use bocage_task::{bridge::Reader, lock};
 use clap::Args;
 use futures::future::join_all;
@@ -15,14 +22,8 @@ use serde::Serialize;
 use tokio::io;
 use tokio_util::io::InspectReader;
 
-use super::{Account, create::Settings, keys};
-use crate::{
-    authority::explain_old_node,
-    control::{self, Control, Repeat, encode},
-    failure::{Exit, Failure},
-    hosts, say,
-    verb::status,
-};
+use super::{create::Settings, keys};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
@@ -126,17 +127,6 @@ async fn ask(control: &Control, prefix: &str, takes: bool) -> Result<Vec<Snapsho
     }
 }
 
-impl Account<'_> {
-    /// The cell with a bucket's snapshots, and whether it is the pool, whose index may no longer have that bucket.
-    async fn holder(self, name: &str) -> Result<(CellId, bool), Failure> {
-        let storage = match self.bucket(name).await {
-            Err(failure) if failure.exit == Exit::NotFound => self.storage(POOL).await?.ok_or(failure),
-            found => found,
-        }?;
-        Ok((storage.cell, storage.app == POOL))
-    }
-}
-
 impl Restore {
     pub(super) async fn run(self, account: Account<'_>) -> Result<(), Failure> {
         let (control, Self { name, to, .. }) = (account.control, &self);
@@ -172,7 +162,7 @@ impl Restore {
         let (id, secret) = storage.add_key(to, "default", false, None).await?;
         keys::show(control.say, storage.endpoint(Duration::ZERO).await?, Some(to), &id, &secret);
         match pool {
-            Some(pool) => keys::link(&pool, &[storage]).await,
+            Some(pool) => bocage_client::buckets::keys::link(&pool, &[storage]).await,
             None => Ok(()),
         }
     }

@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use bocage_node::hosting::buckets::{ReplicaStatus, ShardStatus};
-use bocage_s3::Summary;
+use bocage_api::{
+    buckets::{ReplicaStatus, ShardStatus},
+    words::BucketCopyState,
+};
+use bocage_client::{
+    buckets::storage::{Account, Storage},
+    failure::{Exit, Failure},
+};
+use bocage_formats::bucket::Summary;
 use serde::Serialize;
 
-use super::{Account, storage::Storage};
-use crate::{
-    failure::{Exit, Failure},
-    say,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Serialize)]
 struct Shown {
@@ -33,7 +36,7 @@ async fn read(storage: &Storage<'_>, prefix: &str) -> Result<Vec<Shown>, Failure
         app: storage.app.clone(),
         cell: storage.cell.to_string(),
         endpoint: endpoint.clone(),
-        region: bocage_s3::REGION,
+        region: bocage_formats::bucket::REGION,
         size_limit_bytes: status.size_limit_bytes,
         replicas: status.replicas.clone(),
         shards: status.shards.clone(),
@@ -52,7 +55,7 @@ pub(super) async fn list(account: Account<'_>) -> Result<(), Failure> {
     }
     all.sort_by(|a, b| a.summary.bucket.cmp(&b.summary.bucket));
     let rows = all.iter().map(|Shown { summary, replicas, endpoint, shards, .. }| {
-        let complete = replicas.iter().filter(|it| it.state == "complete").count();
+        let complete = replicas.iter().filter(|it| it.state() == BucketCopyState::Complete).count();
         let shards = shards.as_ref().and_then(|it| it.fewest).map(|fewest| format!(", shards {fewest}/6"));
         let copies = format!("{complete}/{}{}", replicas.len(), shards.unwrap_or_default());
         [
@@ -106,7 +109,7 @@ impl Shown {
             format!("Versioning   {versioning}{}\n", if *object_lock { ", with object lock" } else { "" }),
         ];
         let rows = self.replicas.iter().map(|it| {
-            let known = |text| if it.state == "unreachable" { "-".into() } else { text };
+            let known = |text| if it.state() == BucketCopyState::Unreachable { "-".into() } else { text };
             [
                 say::short(&it.node_id),
                 it.operator.clone(),
@@ -136,7 +139,7 @@ fn shards(status: &ShardStatus) -> String {
     }
     let rows = status.holders.iter().map(|it| {
         // While nothing is coded, a holder lacks no shard and so counts as complete.
-        let state = if it.state == "complete" && status.fewest.is_none() { "none" } else { &it.state };
+        let state = if it.state() == BucketCopyState::Complete && status.fewest.is_none() { "none" } else { &it.state };
         [it.slot.to_string(), say::short(&it.node_id), it.operator.clone(), it.jurisdiction.clone(), state.into()]
     });
     format!("{facts}\n{}", say::table(["SLOT", "NODE", "OPERATOR", "IN", "SHARDS"], rows))

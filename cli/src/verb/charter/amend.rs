@@ -2,7 +2,12 @@
 //! up to date: every member that is not excluded, by his current key.
 use std::{collections::BTreeSet, time::Duration};
 
-use bocage_node::settings::wall;
+use bocage_api::time::wall;
+use bocage_client::{
+    confirm::{self, Answer},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{
     charter::{Charter, Matter, Seat, Values},
     id::ContentHash,
@@ -12,11 +17,8 @@ use serde_json::json;
 
 use super::overtaken;
 use crate::{
-    confirm::{self, Answer},
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::{Elector, ballot, id_of, names, read, stands},
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]

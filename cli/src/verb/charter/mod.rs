@@ -3,12 +3,11 @@ pub(super) mod amend;
 mod show;
 mod vote;
 
-use clap::Subcommand;
-
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Charter {

@@ -1,17 +1,16 @@
 //! `bocage charter show`
 use std::time::Duration;
 
-use bocage_node::{
-    control::roll::{Charter, Motion, Roll},
-    settings::wall,
+use bocage_api::{
+    roll::{Charter, Motion, Roll},
+    time::wall,
 };
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 
 use crate::{
-    failure::Failure,
-    invocation::Invocation,
     roll::{Elector, is_void, names, stands},
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]

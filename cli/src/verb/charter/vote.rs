@@ -1,12 +1,15 @@
 //! `bocage charter vote`: an elector's ballot on a motion.
-use bocage_node::settings::wall;
+use bocage_api::time::wall;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use clap::Args;
 
 use super::overtaken;
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::{Elector, names, stands, tally},
+    say::Results as _,
 };
 
 #[derive(Debug, Args)]

@@ -6,10 +6,9 @@ use std::{
     path::Path,
 };
 
-use bocage_node::public::invites::{from_text, to_text};
+use bocage_api::access::{from_text, to_text};
+use bocage_client::failure::{Exit, Failure};
 use bocage_protocol::{claims::Attestation, identity::Signed, text};
-
-use crate::failure::{Exit, Failure};
 
 const PREFIX: &str = "bocage-claim-1.";
 /// No more of a claim file is read.

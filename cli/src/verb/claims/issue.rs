@@ -2,7 +2,11 @@
 
 use std::path::PathBuf;
 
-use bocage_node::settings::wall;
+use bocage_api::time::wall;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{
     claims::{Attestation, Fact},
     id::{MeshId, OperatorId},
@@ -16,8 +20,6 @@ use jiff::{Span, Zoned, civil::DateTime, tz::TimeZone};
 
 use super::publish::Publisher;
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
     say,
     verb::{
         attestor::{AttestorKey, label},

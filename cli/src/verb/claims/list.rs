@@ -1,16 +1,12 @@
 //! `bocage claims list`
 
-use bocage_node::control::sovereignty::Claim;
+use bocage_api::claims::Claim;
+use bocage_client::{failure::Failure, invocation::Invocation, whose::Whose};
 use clap::Args;
 
 use crate::{
-    failure::Failure,
-    invocation::Invocation,
-    say,
-    verb::{
-        mesh::status::{fetch, find_operator},
-        offer::Whose,
-    },
+    say::{self, Results as _},
+    verb::mesh::status::{fetch, find_operator},
 };
 
 #[derive(Debug, Args)]

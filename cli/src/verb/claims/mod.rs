@@ -6,9 +6,8 @@ mod list;
 mod publish;
 mod revoke;
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Subcommand;
-
-use crate::{failure::Failure, invocation::Invocation};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Claims {

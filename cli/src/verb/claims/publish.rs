@@ -2,18 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
+use bocage_api::words::Code;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::require_sovereignty,
+    whose::Whose,
+};
 use bocage_protocol::{claims::Attestation, codec, id::AttestorId, identity::Signed, refusal::Refusal};
 use clap::Args;
 use http::Method;
 use serde_json::json;
 
 use super::file;
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-    verb::{offer::Whose, plan::require_sovereignty},
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Publish {
@@ -69,12 +71,12 @@ impl Publisher {
         require_sovereignty(&control, "claims").await?;
         let path = format!("/v1/claims?unlisted={}", self.unlisted);
         let result = control.call(Method::POST, &path, codec::encode(signed).0).await;
-        result.map(drop).map_err(|failure| match failure.code.as_str() {
-            "unauthorised" => failure.next(
+        result.map(drop).map_err(|failure| match failure.code() {
+            Code::Unauthorised => failure.next(
                 "the electors can run `bocage attestor appoint`; if only manifests name the attestor, an operator can \
                  publish the claim with --unlisted",
             ),
-            "invalid" | "conflict" => failure.next("ask the attestor for a new claim"),
+            Code::Invalid | Code::Conflict => failure.next("ask the attestor for a new claim"),
             _ if failure.exit == Exit::Indefinite => failure.next("check whether it arrived: bocage claims list"),
             _ => failure,
         })

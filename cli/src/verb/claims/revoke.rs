@@ -2,7 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use bocage_node::{control::sovereignty::Claim, settings::wall};
+use bocage_api::{claims::Claim, time::wall};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::require_sovereignty,
+    whose::is_id,
+};
 use bocage_protocol::{claims::Attestation, id::AttestorId, identity::Signed};
 use clap::Args;
 
@@ -10,12 +16,7 @@ use super::{
     file,
     publish::{Publisher, verify},
 };
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    roll::{is_id, read},
-    verb::{attestor::AttestorKey, plan::require_sovereignty},
-};
+use crate::{roll::read, verb::attestor::AttestorKey};
 
 #[derive(Debug, Args)]
 pub(crate) struct Revoke {

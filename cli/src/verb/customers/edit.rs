@@ -1,5 +1,10 @@
 //! `bocage customers add` and `edit`.
 
+use bocage_client::{
+    control::{self, Control},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::id::TenantId;
 use clap::Args;
 use http::Method;
@@ -7,11 +12,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{Which, Whose, list, path};
-use crate::{
-    control::{self, Control},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

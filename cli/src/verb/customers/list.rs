@@ -1,8 +1,9 @@
 //! `bocage customers list`, and how one customer is shown.
 
+use bocage_client::{control::Control, failure::Failure, invocation::Invocation};
 use bocage_customers::CustomerView;
 
-use crate::{control::Control, failure::Failure, invocation::Invocation, say};
+use crate::say::{self, Results as _};
 
 pub(super) async fn run(control: &Control, at: &Invocation) -> Result<(), Failure> {
     let mut customers = all(control).await?;

@@ -4,18 +4,19 @@ mod edit;
 mod list;
 mod token;
 
+use bocage_client::{
+    control::{self, Control, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::Whose,
+};
 use bocage_customers::CustomerView;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::json;
 
-use super::offer::Whose;
-use crate::{
-    control::{self, Control, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Customers {

@@ -1,5 +1,6 @@
 //! `bocage customers token`
 
+use bocage_client::{control, failure::Failure, invocation::Invocation};
 use bytes::Bytes;
 use clap::Subcommand;
 use http::Method;
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Whose;
-use crate::{control, failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 const PATH: &str = "/v1/provisioning-token";
 

@@ -6,19 +6,15 @@ use std::{
     os::unix::fs::OpenOptionsExt as _,
     path::Path,
     process::Stdio,
-    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
-use bocage_dashboard::{LocalNode, Session};
+use bocage_client::{demos::runs_in, invocation::Invocation};
 use rustix::process::Signal;
 use tokio::{process::Command, time::sleep};
 
-use super::{
-    farm::signal_to,
-    record::{NodeRecord, Record, runs_in},
-};
-use crate::{invocation::Invocation, say, verb::dashboard::Listening};
+use super::farm::signal_to;
+use crate::{say, verb::dashboard::Listening};
 
 /// The dashboard's output. It holds the token, so only its owner can read it.
 const FILE: &str = "dashboard.json";
@@ -43,7 +39,7 @@ async fn start(dir: &Path, at: &Invocation) -> io::Result<String> {
     let output = File::options().write(true).create(true).truncate(true).mode(0o600).open(dir.join(FILE))?;
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["dashboard", "--no-open", "--output=json", "--demo"]).arg(dir);
-    command.env_remove("BOCAGE_NODE").env_remove("BOCAGE_DIR").envs(at.globals.key.iter().map(|it| ("BOCAGE_KEY", it)));
+    command.env_remove("BOCAGE_NODE").env_remove("BOCAGE_DIR").envs(at.key.iter().map(|it| ("BOCAGE_KEY", it)));
     let mut child = command.stdin(Stdio::null()).stdout(output).stderr(Stdio::null()).process_group(0).spawn()?;
     let began = Instant::now();
     while began.elapsed() < START_MAX {
@@ -64,32 +60,4 @@ pub(super) fn stop(dir: &Path) {
     }
     // The next start would overwrite it anyway.
     let _ = fs::remove_file(dir.join(FILE));
-}
-
-/// Returns once the demo has no running node. Without a demo, it never returns.
-pub(crate) async fn until_stopped(dir: Option<&Path>) {
-    let Some(dir) = dir else { return std::future::pending().await };
-    while Record::load(dir).ok().flatten().is_some_and(|it| it.is_running()) {
-        sleep(Duration::from_secs(2)).await;
-    }
-}
-
-/// Keeps a demo's session current. Unless the user named a node, commands use one until it stops, and then another.
-pub(crate) fn follow(session: Session) -> impl Fn() -> Session + Send + Sync {
-    let chosen = AtomicUsize::new(0);
-    move || {
-        let mut session = session.clone();
-        let Some(record) = session.demo.as_ref().and_then(|dir| Record::load(dir).ok()?) else { return session };
-        session.nodes = record.nodes.iter().map(local).collect();
-        let mut candidates = std::iter::once(chosen.load(Ordering::Relaxed)).chain(0..record.nodes.len());
-        let index = candidates.find(|index| session.nodes.get(*index).is_some_and(|it| it.running)).unwrap_or(0);
-        chosen.store(index, Ordering::Relaxed);
-        session.node = session.node.or_else(|| record.nodes.get(index).map(|it| it.control.clone()));
-        session
-    }
-}
-
-fn local(node: &NodeRecord) -> LocalNode {
-    let NodeRecord { dir, operator, jurisdiction, site, .. } = node.clone();
-    LocalNode { dir, running: node.is_alive(), operator, jurisdiction, site }
 }

@@ -8,17 +8,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::{
-    process::{Child, Command},
-    signal::unix::{self, SignalKind, signal},
-};
-
-use super::{record::NodeRecord, runners, shown};
-use crate::{
+use bocage_client::{
+    demos::NodeRecord,
     failure::{Exit, Failure},
-    verb::node::ports,
 };
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::{Child, Command};
+
+use super::{runners, shown};
+use crate::verb::node::ports;
 
 /// A node stops within this after SIGTERM, with all that it began, or it is killed: it is built to be.
 const STOP_MAX: Duration = Duration::from_secs(15);
@@ -149,31 +147,4 @@ fn tail(log: &Path) -> String {
         let _ = file.read_to_string(&mut text);
     }
     text
-}
-
-/// What ends a demo or a dashboard in the foreground.
-pub(crate) struct Interrupts {
-    interrupt: unix::Signal,
-    terminate: unix::Signal,
-    hang_up: unix::Signal,
-}
-
-impl Interrupts {
-    pub(crate) fn listen() -> Result<Self, Failure> {
-        let listen = |kind| signal(kind).map_err(|error| Failure::io("cannot install signal handlers", &error));
-        Ok(Self {
-            interrupt: listen(SignalKind::interrupt())?,
-            terminate: listen(SignalKind::terminate())?,
-            hang_up: listen(SignalKind::hangup())?,
-        })
-    }
-
-    /// Waits for one.
-    pub(crate) async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-            _ = self.hang_up.recv() => {}
-        }
-    }
 }

@@ -8,18 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::{control::domains::Domains, ports};
+use bocage_api::domains::Domains;
+use bocage_client::{addresses, control::Control, demos::NodeRecord, failure::Failure};
+use bocage_node::ports;
 use bocage_protocol::id::CellId;
 use bocage_tls::LocalCa;
 use toml_edit::{Array, table, value};
 
-use super::record::NodeRecord;
-use crate::{
-    control::Control,
-    failure::Failure,
-    say,
-    verb::{domains::report, node::edit},
-};
+use crate::{say, verb::node::edit};
 
 /// Apps' own TCP ports, above those that [`ports::claim`] gives to nodes.
 const ALLOTTED: std::ops::Range<usize> = 30_000..32_760;
@@ -64,8 +60,8 @@ fn create_ca(dir: &Path) -> io::Result<PathBuf> {
 pub(super) async fn until_certified(control: &Control, cell: CellId) {
     let began = Instant::now();
     let is_certified = |all: Domains| all.domains.iter().any(|domain| domain.certificate.is_some());
-    while !control.probe(&report::path(cell)).await.is_some_and(is_certified) {
-        if began.elapsed() > report::FIRST_CERTIFICATE_MAX {
+    while !control.probe(&addresses::domains_path(cell)).await.is_some_and(is_certified) {
+        if began.elapsed() > addresses::FIRST_CERTIFICATE_MAX {
             return say::warning("the demo's app has no certificate yet");
         }
         tokio::time::sleep(Duration::from_millis(50)).await;

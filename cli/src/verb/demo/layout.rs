@@ -5,24 +5,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use bocage_api::time::wall;
+use bocage_client::{
+    demos::NodeRecord,
+    failure::{Exit, Failure},
+    tenant::first_key,
+};
 use bocage_node::{
     ports,
-    settings::{Folder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings, SettingsError, wall},
+    settings::{Folder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings, SettingsError},
 };
 use bocage_protocol::{id::NodeId, identity::Founding, resources::Site, wire::WIRE_NEWEST};
 
 use super::{
     hedge::{PLANTS, Plant},
-    record::NodeRecord,
     shown,
 };
-use crate::{
-    failure::{Exit, Failure},
-    verb::{
-        keys::make,
-        node::{edit, init, make::modest},
-    },
-};
+use crate::verb::node::{edit, init, make::modest};
 
 /// Each node dials so many others first.
 const BOOTSTRAP: usize = 2;
@@ -35,8 +34,12 @@ pub(super) fn lay_out(dir: &Path, count: usize, mixed_wire: bool) -> Result<Vec<
     let keys: Vec<_> = plants
         .iter()
         .map(|plant| {
-            init::operator(&folder(plant).join("keys/operator.key"), Some(plant.operator), make::Recovery::default())
-                .map(|(key, _)| key)
+            init::operator(
+                &folder(plant).join("keys/operator.key"),
+                Some(plant.operator),
+                first_key::Recovery::default(),
+            )
+            .map(|(key, _)| key)
         })
         .collect::<Result<_, _>>()?;
     let geneses = keys.iter().map(|key| key.genesis().expect("an operator's key file has a genesis"));

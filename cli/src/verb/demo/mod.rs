@@ -9,7 +9,6 @@ mod https;
 mod farm;
 mod runners;
 mod raise;
-pub(crate) mod record;
 pub(super) mod dashboard;
 mod site;
 mod stop;
@@ -21,19 +20,21 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::settings::wall;
-use clap::{Args, Subcommand};
-use farm::Farm;
-pub(super) use farm::Interrupts;
-use record::{NodeRecord, Record};
-use serde::Serialize;
-
-use crate::{
+use bocage_api::time::wall;
+use bocage_client::{
+    addresses,
+    demos::{self, NodeRecord, Record},
     failure::{Exit, Failure},
     folders,
     invocation::Invocation,
-    say::{self, Say},
-    verb::deploy,
+};
+use clap::{Args, Subcommand};
+use farm::Farm;
+use serde::Serialize;
+
+use crate::{
+    interrupts::Interrupts,
+    say::{self, Results as _, Say},
 };
 
 #[derive(Debug, Args)]
@@ -125,7 +126,7 @@ impl Start {
                     None => raise::anew(&dir, &self, &mut farm, at).await,
                 }
             } => raised,
-            () = interrupted.next() => Err(interruption()),
+            _ = interrupted.next() => Err(interruption()),
         };
         let record = match raised {
             Ok(record) => record,
@@ -152,7 +153,7 @@ impl Start {
         at.say.step("Press Ctrl-C to stop.");
         tokio::select! {
             () = stay(&record, &mut farm, at.say) => {}
-            () = interrupted.next() => {}
+            _ = interrupted.next() => {}
         }
         dashboard::stop(&record.dir);
         farm::stop_all(&record.reloaded().nodes).await;
@@ -174,7 +175,7 @@ impl Start {
         fs::create_dir_all(&dir).map_err(|error| Failure::io(dir.display(), &error))?;
         let dir = dir.canonicalize().map_err(|error| Failure::io(dir.display(), &error))?;
         let strange = || fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some());
-        if !dir.join(record::FILE).exists() && strange() {
+        if !dir.join(demos::FILE).exists() && strange() {
             let what = format!("{} is not empty and is not a demo directory", dir.display());
             return Err(Failure::new(Exit::Conflict, "foreign-folder", what)
                 .next("choose another directory with --dir, or omit the flag to create one"));
@@ -257,7 +258,7 @@ fn try_this(record: &Record) -> String {
     let (Some(app), Some(first), Some(last)) = (&record.app, record.nodes.first(), record.nodes.last()) else {
         return String::new();
     };
-    let through_last = deploy::url(&app.host, &last.edge);
+    let through_last = addresses::url(&app.host, &last.edge);
     let leader = record.leader.as_ref().and_then(|leader| record.nodes.iter().find(|node| node.node_id == *leader));
     let kill = leader.map(|node| {
         format!(

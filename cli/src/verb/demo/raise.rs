@@ -5,29 +5,27 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::control::api::Plan;
+use bocage_api::{
+    plan::Plan,
+    words::{Code, InstanceState},
+};
+use bocage_client::{
+    addresses,
+    connection::Asked,
+    control::Control,
+    demos::{self, AppRecord, NodeRecord, Record},
+    deployment,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    project::{Package, manifest},
+    target::{self, Target},
+    tenant::Tenant,
+};
 use bocage_protocol::{capacity::Capabilities, cell::rollout::Intent, id::CellId, placement::Reason};
 use bytes::Bytes;
 
-use super::{
-    Start,
-    farm::Farm,
-    https, layout,
-    record::{self, AppRecord, NodeRecord, Record},
-    runners,
-};
-use crate::{
-    connection::{self, Asked},
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    manifest,
-    project::Package,
-    say,
-    target::Target,
-    tenant::Tenant,
-    verb::deploy,
-};
+use super::{Start, farm::Farm, https, layout, runners};
+use crate::say;
 
 /// The example app, as its folder has it.
 const MANIFEST: &str = include_str!("../../../../examples/guestbook/guestbook.toml");
@@ -61,7 +59,7 @@ pub(super) async fn anew(dir: &Path, options: &Start, farm: &mut Farm, at: &Invo
         let ca = Some(https::enable(dir, &mut nodes)?);
         let mut record = Record { dir: dir.to_owned(), nodes, app: None, ca, leader: None };
         match start(&mut record, farm).await {
-            Err(failure) if failure.code == "port" && tries < PORT_TRIES => {
+            Err(failure) if failure.code() == Code::Port && tries < PORT_TRIES => {
                 farm.stop().await;
                 layout::clear(&record.nodes)?;
             }
@@ -171,7 +169,7 @@ async fn start(record: &mut Record, farm: &mut Farm) -> Result<(), Failure> {
     farm.start(&mut record.nodes)?;
     // From here on `demo stop` finds them.
     record.save()?;
-    record::remember(&record.dir);
+    demos::remember(&record.dir);
     until_ready(&record.nodes, farm).await
 }
 
@@ -195,7 +193,7 @@ pub(super) async fn until_ready(nodes: &[NodeRecord], farm: &mut Farm) -> Result
 
 async fn is_ready(node: &NodeRecord) -> bool {
     let target = Target::Tcp(node.control.clone());
-    let answer = connection::exchange(&target, Asked::get("/readyz"), Duration::from_secs(3)).await;
+    let answer = target::exchange(&target, Asked::get("/readyz"), Duration::from_secs(3)).await;
     answer.is_ok_and(|answer| answer.status().is_success())
 }
 
@@ -237,14 +235,10 @@ async fn until_plannable(control: &Control, package: &Package) -> Result<(), Fai
 }
 
 /// Deploys, again where it certainly did not happen and only came too early.
-async fn place(
-    control: &Control,
-    tenant: &Tenant,
-    package: &Package,
-) -> Result<bocage_node::control::api::Deployed, Failure> {
+async fn place(control: &Control, tenant: &Tenant, package: &Package) -> Result<bocage_api::app::Deployed, Failure> {
     let began = Instant::now();
     loop {
-        match deploy::release(control, tenant, package, Intent::default()).await {
+        match deployment::release(control, tenant, package, Intent::default()).await {
             Err(failure) if is_too_early(&failure) && began.elapsed() < PLACED_MAX => {
                 control.say.detail(failure.what);
                 tokio::time::sleep(LOOK_EVERY).await;
@@ -255,7 +249,7 @@ async fn place(
 }
 
 fn is_too_early(failure: &Failure) -> bool {
-    failure.exit != Exit::Indefinite && (failure.code == "unplaceable" || failure.is_passing())
+    failure.exit != Exit::Indefinite && (failure.code() == Code::Unplaceable || failure.is_passing())
 }
 
 /// Until the mesh knows again where the app's cell is.
@@ -274,13 +268,13 @@ async fn until_found(control: &Control, tenant: &Tenant, app: &str) -> Result<Ce
 /// Waits until the app runs where it should and every edge answers for it; remembers that.
 async fn finish(record: &mut Record, control: &Control, app: &str, host: &str, cell: CellId) -> Result<(), Failure> {
     let began = Instant::now();
-    deploy::until_running(control, cell, 1).await?;
+    deployment::until_running(control, cell, 1).await?;
     for node in record.nodes.iter().filter(|node| node.is_alive()) {
-        deploy::until_answered(&node.edge, host, "/entries").await?;
+        deployment::until_answered(&node.edge, host, "/entries").await?;
     }
     let status = loop {
         let status = control.app_status(cell).await?;
-        let running = status.instances.iter().filter(|instance| instance.state == "running").count();
+        let running = status.instances.iter().filter(|instance| instance.state() == InstanceState::Running).count();
         if running >= status.scale_min as usize || began.elapsed() > ALL_RUNNING_MAX {
             break status;
         }
@@ -290,7 +284,7 @@ async fn finish(record: &mut Record, control: &Control, app: &str, host: &str, c
         https::until_certified(control, cell).await;
     }
     let edge = &record.nodes.first().expect("a demo has nodes").edge;
-    let (name, host, url) = (app.to_owned(), host.to_owned(), deploy::url(host, edge));
+    let (name, host, url) = (app.to_owned(), host.to_owned(), addresses::url(host, edge));
     record.app = Some(AppRecord { name, host, url });
     record.leader = status.cells.first().and_then(|cell| cell.leader.clone());
     record.save()

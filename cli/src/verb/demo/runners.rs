@@ -8,19 +8,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bocage_api::directory::FILE;
+use bocage_client::demos::{DIRECTORY, NodeRecord};
 use bocage_container::Config;
-use bocage_node::settings::FILE;
 use bocage_protocol::capacity::Capabilities;
 use bocage_volume::Mounter;
 use rustix::process::Signal;
 use toml_edit::DocumentMut;
 
-use super::{farm::signal_to, record::NodeRecord};
+use super::farm::signal_to;
 use crate::say;
 
 /// In each node's directory.
 pub(super) const SOCKET: &str = "runner.sock";
-pub(super) const DIRECTORY: &str = "runner";
 /// The wait for the volume services to listen.
 const START_MAX: Duration = Duration::from_secs(10);
 /// A runner that has not stopped its containers by then is killed.

@@ -2,6 +2,12 @@
 
 use std::{collections::BTreeSet, fs::File};
 
+use bocage_client::{
+    demos::{NodeRecord, Record},
+    failure::{Exit, Failure},
+    folders,
+    invocation::Invocation,
+};
 use clap::Args;
 use rustix::process::Signal;
 use serde_json::json;
@@ -9,14 +15,9 @@ use serde_json::json;
 use super::{
     farm::{self, Farm},
     raise,
-    record::{NodeRecord, Record},
     stop::Stop,
 };
-use crate::{
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 pub(super) struct Site {

@@ -1,18 +1,16 @@
 //! `bocage demo stop`: ends a demo's nodes; its folder stays.
 use std::path::PathBuf;
 
+use bocage_client::{
+    demos::{self, Record},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use clap::Args;
 use serde_json::json;
 
-use super::{
-    dashboard, farm,
-    record::{self, Record},
-};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use super::{dashboard, farm};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Stop {
@@ -28,7 +26,7 @@ impl Stop {
                 Failure::new(Exit::NotFound, "no-demo", format!("no demo found in {}", dir.display()))
                     .next("pass the demo's directory with --dir, or omit the flag to use the newest running demo")
             }),
-            None => record::newest_running().ok_or_else(|| {
+            None => demos::newest_running().ok_or_else(|| {
                 Failure::new(Exit::NotFound, "no-demo", "no demo is running").next("start one: bocage demo")
             }),
         }

@@ -6,18 +6,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bocage_node::{control::domains::check_upload, public::Sealed, settings::wall};
+use bocage_api::{
+    domains::{Sealed, check_upload},
+    time::wall,
+};
+use bocage_client::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    secrets::encryption,
+};
 use bocage_protocol::{cell::AuthorityAction, codec, id::NodeId, identity::PublicKey};
 use bocage_tls::{Identity, PEM_BYTES_MAX};
 use clap::Args;
 use http::Method;
-
-use crate::{
-    authority::Owned,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    verb::secrets,
-};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -46,7 +48,7 @@ impl Add {
         if !format!(".{domain}").ends_with(&format!(".{zone}")) {
             owned.change(AuthorityAction::AddDomain(domain.clone())).await?;
             at.say.step(format!("Added {} to {app}.", bocage_dns::display(domain)));
-            if crate::group::Group::glance(&owned).await.is_some_and(|it| it.is_split()) {
+            if bocage_client::group::Group::glance(&owned).await.is_some_and(|it| it.is_split()) {
                 at.say
                     .step("Services with replicas get it as ${BOCAGE_URL} at the first deploy after its certificate.");
             }
@@ -81,7 +83,7 @@ async fn upload(owned: &Owned, domain: &str, identity: &Identity) -> Result<(), 
         let (node, key) = text.split_once(':')?;
         Some((node.parse().ok()?, PublicKey(key.parse::<NodeId>().ok()?.0)))
     };
-    let holders = secrets::set::sealed(&owned.control, owned.cell).await?.holders.iter().filter_map(holder).collect();
+    let holders = encryption::sealed(&owned.control, owned.cell).await?.holders.iter().filter_map(holder).collect();
     let sealed = Sealed::new([identity.chain_pem(), identity.key_pem()].join("\n").as_bytes(), &holders);
     owned.control.call(Method::PUT, &super::certificate_path(owned, domain), codec::encode(&sealed).0).await.map(drop)
 }

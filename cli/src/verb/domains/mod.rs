@@ -3,20 +3,22 @@
 mod add;
 pub(crate) mod report;
 
-use bocage_node::control::domains::Domains as Report;
+use bocage_api::domains::Domains as Report;
+use bocage_client::{
+    addresses,
+    authority::Owned,
+    control::{self, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::explain_old_node,
+};
 use bocage_protocol::cell::{AuthorityAction, TenantAction};
 use bytes::Bytes;
 use clap::Subcommand;
 use http::Method;
 use serde_json::json;
 
-use crate::{
-    authority::{Owned, explain_old_node},
-    control::{self, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Domains {
@@ -70,12 +72,13 @@ impl Domains {
 }
 
 async fn list(owned: &Owned) -> Result<Report, Failure> {
-    owned.control.get(&report::path(owned.cell)).await.map_err(explain_old_node)
+    owned.control.get(&addresses::domains_path(owned.cell)).await.map_err(explain_old_node)
 }
 
 /// Prints the result, and returns the domains that are not proven.
 async fn check(owned: &Owned, only: Option<&str>) -> Result<Vec<String>, Failure> {
-    let checked = owned.control.post(&(report::path(owned.cell) + "/check"), Bytes::new(), Repeat::Safely).await;
+    let checked =
+        owned.control.post(&(addresses::domains_path(owned.cell) + "/check"), Bytes::new(), Repeat::Safely).await;
     let mut all: Report = control::read(&checked.map_err(explain_old_node)?)?;
     let host = all.domains.first().map(|own| own.name.clone()).unwrap_or_default();
     all.domains.retain(|domain| only.is_none_or(|only| domain.name == only));

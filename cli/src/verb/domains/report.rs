@@ -1,57 +1,16 @@
 //! How hostnames and their certificates are shown, and which URL an app gets.
 
-use std::{
-    fmt::Write as _,
-    time::{Duration, Instant},
-};
+use std::fmt::Write as _;
 
-use bocage_dns::PROOF_LABEL;
-use bocage_node::{
-    control::domains::{Domain, Domains},
-    public::proof_token,
-    settings::wall,
+use bocage_api::{
+    domains::{Domain, Domains, proof_token},
+    time::wall,
 };
-use bocage_protocol::id::{CellId, TenantId};
+use bocage_dns::PROOF_LABEL;
+use bocage_protocol::id::TenantId;
 use serde::Serialize;
 
-use crate::{changes::Changes, control::Control, say};
-
-/// How long a deploy waits for an app's first certificate.
-pub(crate) const FIRST_CERTIFICATE_MAX: Duration = Duration::from_secs(30);
-
-pub(crate) fn path(cell: CellId) -> String {
-    format!("/v1/cells/{cell}/domains")
-}
-
-/// The URL under a certificate that browsers trust, on a proven custom domain if there is one.
-pub(crate) async fn https_url(control: &Control, cell: CellId, wait: Duration) -> Option<String> {
-    let (began, mut changes) = (Instant::now(), Changes::of_app(cell));
-    let routes = crate::addresses::fetch(control, cell).await;
-    // A domain that a route takes as a whole is a service's, and not the app's.
-    let is_routed = |domain: &Domain| {
-        domain.custom && routes.iter().any(|it| it.host == domain.name && it.path.as_deref() == Some(""))
-    };
-    loop {
-        let Domains { domains, .. } = control.probe(&path(cell)).await?;
-        let is_public = |domain: &&Domain| {
-            !domain.taken
-                && !is_routed(domain)
-                && domain.certificate.as_ref().is_some_and(|it| it.source != "local" && wall().0 < it.expires_ms)
-        };
-        let rank = |domain: &&Domain| (domain.proven != Some(true), !domain.custom, domain.name.len());
-        if let Some(Domain { name, .. }) = domains.iter().filter(is_public).min_by_key(rank) {
-            let port = control.status().await.ok()?.https_port.filter(|port| *port != 443);
-            return Some(format!("https://{name}{}/", port.map(|port| format!(":{port}")).unwrap_or_default()));
-        }
-        if began.elapsed() >= wait || !domains.iter().any(|it| it.automatic && it.problem.is_none()) {
-            if domains.iter().any(|it| it.automatic) {
-                control.say.step("The app has no certificate yet. For details, run: bocage domains list APP");
-            }
-            return None;
-        }
-        changes.wait_for_effect(control).await;
-    }
-}
+use crate::say;
 
 pub(crate) fn table(domains: &[Domain]) -> String {
     let mut text = say::table(["HOSTNAME", "DNS", "CERTIFICATE"], domains.iter().map(row));

@@ -7,23 +7,23 @@ use std::{
     process::ExitCode,
 };
 
-use bocage_container::exec::Frame;
+use bocage_api::words::Code;
+use bocage_client::{
+    authority::Owned,
+    control::{Control, hosts},
+    failure::{Exit, Failure},
+    group,
+    invocation::Invocation,
+};
+use bocage_formats::exec::Frame;
 use clap::Args;
-use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    signal::unix::{SignalKind, signal},
     sync::mpsc,
     task::JoinSet,
 };
 
-use crate::{
-    authority::Owned,
-    control::Control,
-    failure::{Exit, Failure},
-    group, hosts,
-    invocation::Invocation,
-};
+use crate::terminal::{self, Raw, Resizes};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -66,8 +66,8 @@ impl Exec {
             app = group::part_for(app, self.service.as_ref(), None).await;
         }
         let Owned { tenant, control, cell } = app;
-        let tty = terminal_size().filter(|_| !self.no_tty && io::stdin().is_terminal());
-        let exec = bocage_container::Exec { service: self.service, command: self.command, user: self.user, tty };
+        let tty = terminal::size().filter(|_| !self.no_tty && io::stdin().is_terminal());
+        let exec = bocage_formats::exec::Exec { service: self.service, command: self.command, user: self.user, tty };
         if self.rescue {
             return Box::pin(rescue::run(&control, &tenant, cell, &exec)).await;
         }
@@ -82,7 +82,12 @@ impl Exec {
     }
 }
 
-async fn session(control: &Control, path: &str, app: &str, exec: &bocage_container::Exec) -> Result<ExitCode, Failure> {
+async fn session(
+    control: &Control,
+    path: &str,
+    app: &str,
+    exec: &bocage_formats::exec::Exec,
+) -> Result<ExitCode, Failure> {
     let body = serde_json::to_vec(exec).expect("it is plain JSON").into();
     let (reader, writer) = tokio::io::split(control.upgrade(path, body).await?);
     let _raw = exec.tty.and_then(|_| Raw::enter());
@@ -90,7 +95,7 @@ async fn session(control: &Control, path: &str, app: &str, exec: &bocage_contain
     let mut input = JoinSet::new();
     input.spawn(send_input(writer));
     show_output(reader).await.map_err(|error| {
-        Failure::new(Exit::Indefinite, "lost", format!("the session ended before the command did: {error}"))
+        Failure::new(Exit::Indefinite, Code::Lost, format!("the session ended before the command did: {error}"))
             .next(format!("check whether the instance restarted: bocage status {app}"))
     })
 }
@@ -105,11 +110,11 @@ async fn send_input(mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
         }
         sender.blocking_send(Frame::CloseStdin)
     });
-    let mut resized = signal(SignalKind::window_change())?;
+    let mut resizes = Resizes::listen()?;
     loop {
         let frame = tokio::select! {
             Some(frame) = typed.recv() => Some(frame),
-            _ = resized.recv() => terminal_size().map(|(columns, rows)| Frame::Resize(columns, rows)),
+            size = resizes.next() => size.map(|(columns, rows)| Frame::Resize(columns, rows)),
         };
         if let Some(frame) = frame {
             frame.write(&mut to).await?;
@@ -125,27 +130,5 @@ async fn show_output(mut from: impl AsyncRead + Unpin) -> io::Result<ExitCode> {
             Frame::Exit(status) => return Ok(u8::try_from(status).unwrap_or(u8::MAX).into()),
             Frame::Stdin(_) | Frame::CloseStdin | Frame::Resize(..) => {}
         }
-    }
-}
-
-fn terminal_size() -> Option<(u16, u16)> {
-    tcgetwinsize(io::stdout()).ok().map(|size| (size.ws_col, size.ws_row))
-}
-
-/// Passes every key to the container until it is dropped.
-struct Raw(Termios);
-
-impl Raw {
-    fn enter() -> Option<Self> {
-        let before = tcgetattr(io::stdin()).ok()?;
-        let mut raw = before.clone();
-        raw.make_raw();
-        tcsetattr(io::stdin(), OptionalActions::Now, &raw).ok().map(|()| Self(before))
-    }
-}
-
-impl Drop for Raw {
-    fn drop(&mut self) {
-        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }

@@ -2,18 +2,18 @@
 
 use std::process::ExitCode;
 
-use bocage_container::Exec;
+use bocage_api::words::{HealthState, Role};
+use bocage_client::{
+    control::{Control, hosts},
+    failure::{Exit, Failure},
+    tenant::Tenant,
+    volumes::choice::{Wanted, choose},
+};
+use bocage_formats::exec::Exec;
 use bocage_protocol::{cell::TenantAction, id::CellId};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::session;
-use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    hosts, say,
-    tenant::Tenant,
-    verb::volumes::{Wanted, choose},
-};
+use crate::{interrupts::Interrupts, say};
 
 pub(super) async fn run(control: &Control, tenant: &Tenant, cell: CellId, exec: &Exec) -> Result<ExitCode, Failure> {
     let (path, app) = (path(control, cell).await?, control.app_status(cell).await?.app);
@@ -27,12 +27,12 @@ pub(super) async fn run(control: &Control, tenant: &Tenant, cell: CellId, exec: 
     let undo = format!("bocage scale {app} --min {min} --max {max}");
     let scale =
         async |min, max| control.submit(cell, &tenant.command(Some(cell), TenantAction::Scale { min, max })).await;
-    let interrupted = interruption().map_err(|error| Failure::io("cannot handle signals", &error))?;
+    let mut interrupts = Interrupts::listen()?;
     say::warning(format!("stopping {app} for this session; if it stays stopped afterwards, run: {undo}"));
     scale(0, 0).await?;
     let result = tokio::select! {
         result = session(control, &path, &app, exec) => result,
-        status = interrupted => Ok(status.into()),
+        status = interrupts.next() => Ok(status.into()),
     };
     // A deploy or `scale` during the session has the last word.
     if !control.app_status(cell).await.is_ok_and(|now| now.scale_max > 0) {
@@ -47,33 +47,20 @@ pub(super) async fn run(control: &Control, tenant: &Tenant, cell: CellId, exec: 
 /// Prefers the writer, which has the images, and which refuses a second session while it runs one.
 async fn path(control: &Control, cell: CellId) -> Result<String, Failure> {
     let (answering, volumes) = choose(control, cell, Wanted::Current).await?;
-    let voters = volumes.seen.replicas.iter().filter(|it| it.current && it.role != "learner" && it.operator.is_some());
-    let nodes = voters.map(|it| (it.role == "writer", hosts::prefix(cell, &it.node_id)));
+    let voters =
+        volumes.seen.replicas.iter().filter(|it| it.current && it.role() != Role::Learner && it.operator.is_some());
+    let nodes = voters.map(|it| (it.role() == Role::Writer, hosts::prefix(cell, &it.node_id)));
     let best = nodes.max_by_key(|(is_writer, node)| (*is_writer, *node == answering));
     Ok(format!("{}/rescue", best.map_or(answering, |(_, node)| node)))
-}
-
-/// Resolves to the shell's exit status for the first signal that would have ended the process.
-fn interruption() -> std::io::Result<impl Future<Output = u8>> {
-    let [hangup, interrupt, terminate] =
-        [SignalKind::hangup(), SignalKind::interrupt(), SignalKind::terminate()].map(signal);
-    let (mut hangup, mut interrupt, mut terminate) = (hangup?, interrupt?, terminate?);
-    Ok(async move {
-        tokio::select! {
-            _ = hangup.recv() => 129,
-            _ = interrupt.recv() => 130,
-            _ = terminate.recv() => 143,
-        }
-    })
 }
 
 /// Points to the rescue shell if the app has volumes and does not serve.
 pub(super) async fn suggest(control: &Control, cell: CellId, failure: Failure) -> Failure {
     match control.app_status(cell).await {
-        Ok(it) if !it.volumes.is_empty() && it.health.state == "starting" => {
+        Ok(it) if !it.volumes.is_empty() && it.health.state() == HealthState::Starting => {
             failure.next(format!("it is starting, so try again; if that lasts, {}", advice(&it.app)))
         }
-        Ok(it) if !it.volumes.is_empty() && matches!(&it.health.state[..], "down" | "stopped") => {
+        Ok(it) if !it.volumes.is_empty() && matches!(it.health.state(), HealthState::Down | HealthState::Stopped) => {
             failure.next(advice(&it.app))
         }
         _ => failure,

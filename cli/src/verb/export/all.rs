@@ -1,20 +1,19 @@
 //! `bocage export --all`. `docs/reference/exports.md` has the layout.
 
-use std::{
-    fs,
-    os::unix::fs::DirBuilderExt as _,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use bocage_node::durable;
-use serde::Serialize;
-
-use crate::{
+use bocage_api::durable;
+use bocage_client::{
     authority::Owned,
     failure::{Exit, Failure},
     invocation::Invocation,
     restore::directory::documents,
-    say, streams,
+    streams,
+};
+use serde::Serialize;
+
+use crate::{
+    say::{self, Results as _},
     verb::{billing::bill, evidence},
 };
 
@@ -83,7 +82,7 @@ async fn data(app: &Owned, name: &str, folder: &Path) -> Result<(), Failure> {
     let file = folder.join("bundle.tar");
     let capture = if file.exists() {
         app.control.say.step("keeping the export from the last run");
-        crate::bundle::Bundle::read(&file)?.capture
+        bocage_client::bundle::Bundle::read(&file)?.capture
     } else {
         create(folder)?;
         super::write(app, name, file, false).await?.1
@@ -106,11 +105,7 @@ async fn records(app: &Owned, name: &str) -> Vec<(&'static str, Result<Vec<u8>, 
 }
 
 fn create(folder: &Path) -> Result<(), Failure> {
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(folder)
-        .map_err(|error| Failure::io(folder.display(), &error))
+    bocage_system::create_private_directory(folder).map_err(|error| Failure::io(folder.display(), &error))
 }
 
 fn save(path: &Path, bytes: impl AsRef<[u8]>) -> Result<(), Failure> {

@@ -11,7 +11,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::control::{export::Captured, recover::Survey};
+use bocage_api::{recover::Survey, transfers::Captured, words::Code};
+use bocage_client::{
+    authority::Owned,
+    bundle::Parts,
+    control::Control,
+    failure::{Exit, Failure},
+    holders,
+    invocation::Invocation,
+    restore,
+};
 use bocage_protocol::{
     cell::{Capture, Workload, bucket::BucketRetention},
     codec,
@@ -20,14 +29,7 @@ use bocage_protocol::{
 use clap::Args;
 use serde::Serialize;
 
-use crate::{
-    authority::Owned,
-    bundle::Parts,
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    restore, say,
-};
+use crate::say::{self, Results as _};
 
 /// An app that changes faster than it is read is tried so often.
 const ATTEMPTS_MAX: u32 = 5;
@@ -85,9 +87,11 @@ impl Export {
         }
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
-        let cell = crate::deleted::kept_cell_of(&control, tenant.id(), &app).await?;
+        let cell = bocage_client::deleted::kept_cell_of(&control, tenant.id(), &app).await?;
         let cell = match self.line {
-            Some(line) => kept(&control, cell, line).await.inspect(|it| crate::sealed::expect_retained(*it))?,
+            Some(line) => {
+                kept(&control, cell, line).await.inspect(|it| bocage_client::control::sealed::expect_retained(*it))?
+            }
             None => cell,
         };
         let (exported, _) = write(&Owned { tenant, control, cell }, &app, file, self.line.is_some()).await?;
@@ -117,13 +121,13 @@ async fn write(
     })?;
     let mut left_out = capture.release.policy.converging.clone();
     if !is_retained && (capture.release.policy.is_bucket() || !left_out.is_empty()) {
-        match restore::state_at(control, &restore::holder(control, cell, None).await?).await {
-            Ok(whole) => (capture, state, left_out) = (crate::control::decode(&whole)?, whole, Vec::new()),
-            Err(failure) if failure.code == "too-old" => {}
+        match holders::state_at(control, &holders::holder(control, cell, None).await?).await {
+            Ok(whole) => (capture, state, left_out) = (bocage_client::control::decode(&whole)?, whole, Vec::new()),
+            Err(failure) if failure.code() == Code::TooOld => {}
             Err(failure) => return Err(failure),
         }
     }
-    let secrets = super::secrets::for_present_key(control, tenant, cell, capture.secrets.clone()).await;
+    let secrets = bocage_client::secrets::reseal::for_present_key(control, tenant, cell, capture.secrets.clone()).await;
     if secrets != capture.secrets {
         capture.secrets = secrets;
         state = codec::encode(&capture).to_vec();
@@ -138,7 +142,7 @@ async fn write(
             )
             .next("omit it to export the app as it is now"));
         }
-        _ => (None, crate::attachments::download(control, cell, &capture.release, &coming.0).await?),
+        _ => (None, bocage_client::bundle::attachments::download(control, cell, &capture.release, &coming.0).await?),
     };
     let extras = if is_retained { None } else { extras(owned).await };
     Parts { state: &state, extras, component, attachments }.write(tenant, &coming.0.join("bundle"), &file)?;
@@ -159,7 +163,7 @@ async fn write(
 
 /// Encoded, unless the app has no added domain and only default settings. They do not hold back the data.
 async fn extras(app: &Owned) -> Option<Vec<u8>> {
-    let read = async { restore::extras(app, &restore::holder(&app.control, app.cell, None).await?).await };
+    let read = async { restore::extras(app, &holders::holder(&app.control, app.cell, None).await?).await };
     let warn = |failure: &Failure| say::warning(format!("the export lacks its domains and budget: {}", failure.what));
     let extras = read.await.inspect_err(warn).ok()?;
     let has_settings = extras.settings.as_ref().is_some_and(|settings| {
@@ -300,7 +304,7 @@ async fn captured(control: &Control, cell: CellId) -> Result<Captured, Failure> 
     loop {
         match control.capture(cell).await {
             Err(failure)
-                if matches!(failure.code.as_str(), "full" | "unsupported") && began.elapsed() < CAPTURE_WITHIN =>
+                if matches!(failure.code(), Code::Full | Code::Unsupported) && began.elapsed() < CAPTURE_WITHIN =>
             {
                 control.say.detail(format!("{}; retrying", failure.what));
                 tokio::time::sleep(Duration::from_secs(1)).await;

@@ -1,12 +1,13 @@
 //! A Dockerfile and a manifest for existing source code. Each language has its own module.
 use std::{fmt::Write as _, fs};
 
-use super::{Scaffold, go, node, php, python, ruby};
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     project::source::{Code, Stack},
-    say,
 };
+
+use super::{Scaffold, go, node, php, python, ruby};
+use crate::say;
 
 const IGNORED: &str = include_str!("../../../templates/docker/ignore");
 

@@ -1,12 +1,13 @@
 //! The Dockerfile of a Go module.
 use std::path::Path;
 
-use super::existing::{Recipe, copy_and_install, names, render};
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     project::source::Code,
-    say,
 };
+
+use super::existing::{Recipe, copy_and_install, names, render};
+use crate::say;
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/go");
 

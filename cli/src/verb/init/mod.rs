@@ -14,17 +14,17 @@ use std::{
     process::ExitCode,
 };
 
-use clap::Args;
-use serde::Serialize;
-
-use self::component::Language;
-use crate::{
+use bocage_client::{
     catalog::{self, Entry},
     failure::{Exit, Failure},
     invocation::Invocation,
     project::source::Code,
-    say,
 };
+use clap::Args;
+use serde::Serialize;
+
+use self::component::Language;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -1,11 +1,11 @@
 //! The Dockerfile of a Node server, and the steps that build another language's assets.
-use serde_json::Value;
-
-use super::existing::{Recipe, command, copy_and_install, pinned, render, version};
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     project::source::{Code, SERVER_BUILDERS, depends_on},
 };
+use serde_json::Value;
+
+use super::existing::{Recipe, command, copy_and_install, pinned, render, version};
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/node");
 

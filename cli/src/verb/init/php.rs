@@ -1,11 +1,12 @@
 //! The Dockerfile of a PHP app, served by Apache.
+use bocage_client::{
+    failure::{Exit, Failure},
+    project::source::Code,
+};
+
 use super::{
     existing::{Recipe, render, version},
     node::{self, Tools},
-};
-use crate::{
-    failure::{Exit, Failure},
-    project::source::Code,
 };
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/php");

@@ -1,8 +1,8 @@
 //! The Dockerfile of a Python app.
+use bocage_client::{failure::Failure, project::source::Code};
 use serde_json::Value;
 
 use super::existing::{Recipe, command, copy_and_install, names, pinned, render, version};
-use crate::{failure::Failure, project::source::Code};
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/python");
 const MODULES: [&str; 8] = ["wsgi", "asgi", "main", "app", "server", "api", "streamlit_app", "__init__"];

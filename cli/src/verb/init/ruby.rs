@@ -1,9 +1,10 @@
 //! The Dockerfile of a Rails or Rack app.
+use bocage_client::{failure::Failure, project::source::Code};
+
 use super::{
     existing::{Recipe, command, pinned, render, version},
     node::{self, Tools},
 };
-use crate::{failure::Failure, project::source::Code};
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/ruby");
 

@@ -6,18 +6,20 @@ use std::{
 };
 
 use age::scrypt::Recipient;
-use bocage_node::keyfile::Kind;
+use bocage_api::{keyfile::Kind, words::Code};
+use bocage_client::{
+    failure::{Exit, Failure},
+    folders::{self, beside},
+    invocation::Invocation,
+    kit::{self, Kit},
+    kit_upkeep,
+    tenant::Tenant,
+};
 use clap::Args;
 use serde_json::json;
 
-use super::{beside, load, passphrase::From};
-use crate::{
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-    kit::{self, Kit},
-    tenant::Tenant,
-};
+use super::{load, passphrase::From};
+use crate::say::Results as _;
 
 /// The base-2 logarithm of scrypt's cost, as in the `age` program. The library would weaken it on a busy machine.
 const WORK_FACTOR: u8 = 18;
@@ -39,7 +41,7 @@ pub(crate) struct Backup {
 
 impl Backup {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let path = self.file.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
+        let path = self.file.or_else(|| at.key.clone()).map_or_else(folders::tenant_key, Ok)?;
         let to = self.to.unwrap_or_else(|| beside(&path, ".age"));
         // Whatever is wrong with the file is found now and not when it is needed.
         let key = load(&path)?;
@@ -47,7 +49,7 @@ impl Backup {
         let passphrase = self.passphrase.new_one()?;
         if let Some(genesis) = key.genesis().filter(|_| key.kind == Kind::Tenant) {
             let mut kit = Kit::new(genesis.tenant(), vec![key.clone()]);
-            kit::refresh(at, &Tenant::of(path.clone(), key.clone()), &mut kit).await;
+            kit_upkeep::refresh(at, &Tenant::of(path.clone(), key.clone()), &mut kit).await;
             bytes = kit::append_to_key_file(&bytes, &kit);
         }
         write_new(&to, &encrypt(passphrase, &bytes)?, USE_TO)?;
@@ -69,7 +71,7 @@ pub(crate) fn encrypt(passphrase: age::secrecy::SecretString, bytes: &[u8]) -> R
     let mut recipient = Recipient::new(passphrase);
     recipient.set_work_factor(WORK_FACTOR);
     age::encrypt(&recipient, bytes)
-        .map_err(|error| Failure::new(Exit::Failed, "backup", format!("cannot encrypt the backup: {error}")))
+        .map_err(|error| Failure::new(Exit::Failed, Code::Backup, format!("cannot encrypt the backup: {error}")))
 }
 
 pub(super) const USE_TO: &str = "choose another file with --to";
@@ -85,5 +87,5 @@ pub(crate) fn write_new(path: &Path, bytes: &[u8], advice: &str) -> Result<(), F
         .next(advice),
         _ => Failure::io(path.display(), &error),
     };
-    bocage_node::durable::create_private(path, bytes).map_err(failed)
+    bocage_api::durable::create_private(path, bytes).map_err(failed)
 }

@@ -1,12 +1,11 @@
 //! A party as text that it may show to everybody: its genesis, signed by its first key. Holds no secret.
-use bocage_node::keyfile::{KeyFile, Kind};
+use bocage_api::keyfile::{KeyFile, Kind};
+use bocage_client::failure::{Exit, Failure};
 use bocage_protocol::{
     codec,
     identity::{Genesis, Party, Signed},
 };
 use data_encoding::BASE64URL_NOPAD;
-
-use crate::failure::{Exit, Failure};
 
 /// What a card begins with.
 const PREFIX: &str = "bocage-party-1.";

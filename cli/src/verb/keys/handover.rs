@@ -2,19 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use bocage_node::keyfile::KeyFile;
-use bocage_protocol::record::KeyWord;
-use futures::{StreamExt as _, stream};
-
-use crate::{
+use bocage_api::{keyfile::KeyFile, words::Code};
+use bocage_client::{
     control::Control,
     failure::{Exit, Failure},
     holdings::{self, APPS_AT_ONCE, Holding},
     invocation::Invocation,
-    kit, say,
+    kit, kit_upkeep,
     tenant::Tenant,
     vault::Keys,
 };
+use bocage_protocol::record::KeyWord;
+use futures::{StreamExt as _, stream};
+
+use crate::say;
 
 /// The wait for an app's cell to commit its tenant's new key.
 const ADOPTION_MAX: Duration = Duration::from_secs(30);
@@ -82,7 +83,7 @@ pub(super) async fn rewrap_backups<'a>(tenant: &Tenant, others: &[KeyFile], apps
     while let Some((app, result)) = results.next().await {
         match result {
             Ok(url) => backups.opened.extend(url.map(|url| (app, url))),
-            Err(failure) if failure.code == "too-old" => {}
+            Err(failure) if failure.code() == Code::TooOld => {}
             Err(failure) => {
                 backups.problems.push(format!("cannot add your key to the backups of {}: {}", app.name, failure.what));
             }
@@ -107,7 +108,7 @@ fn new_prefix(url: &str, app: &str, serial: usize) -> String {
 
 /// Returns what is left for the tenant to do.
 async fn update_kit(at: &Invocation, tenant: &Tenant) -> String {
-    if kit::refresh_local(at, tenant).await {
+    if kit_upkeep::refresh_local(at, tenant).await {
         let path = kit::local_path(&tenant.path, tenant.id());
         format!("Updated your recovery kit. Move it off this machine: {}", path.display())
     } else if tenant.genesis.recovery.is_empty() {
@@ -125,7 +126,7 @@ async fn adopt(Holding { app, is_deleted, .. }: &Holding) -> Result<(), Failure>
             Err(failure) if failure.exit == Exit::Unauthorised && began.elapsed() < ADOPTION_MAX => {}
             // A deleted app checks the signer first, and then refuses the claim itself.
             Err(failure) if *is_deleted && failure.exit != Exit::Unauthorised && !failure.is_passing() => return Ok(()),
-            Err(failure) if failure.code == "too-old" => return Ok(()),
+            Err(failure) if failure.code() == Code::TooOld => return Ok(()),
             result => return result,
         }
         tokio::time::sleep(RETRY_PAUSE).await;

@@ -2,15 +2,16 @@
 
 use std::path::PathBuf;
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    kit, kit_upkeep,
+    tenant::Tenant,
+};
 use clap::Args;
 use serde_json::json;
 
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    kit, say,
-    tenant::Tenant,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
@@ -24,13 +25,13 @@ pub(crate) struct Kit {
 
 impl Kit {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let tenant = Tenant::load(at.globals.key.as_ref())?;
+        let tenant = Tenant::load(at.key.as_ref())?;
         let path = self.file.unwrap_or_else(|| kit::local_path(&tenant.path, tenant.id()));
         if !path.exists() {
             return Err(Failure::new(Exit::NotFound, "kit", format!("there is no recovery kit at {}", path.display()))
                 .next("name the kit where you keep it, or if you have none, make one: bocage keys backup --to FILE"));
         }
-        let kit = kit::rewrite(at, &tenant, &path).await?;
+        let kit = kit_upkeep::rewrite(at, &tenant, &path).await?;
         let urls: Vec<&String> = kit.backups.iter().map(|backup| &backup.url).collect();
         let (logins, backups) = (say::counted(kit.logins.len(), "login"), say::counted(urls.len(), "backup URL"));
         at.say.done(

@@ -1,6 +1,5 @@
 //! `bocage keys`: change, recover and revoke keys, keep copies of them. What is said goes to one node, which tells the mesh.
 pub(crate) mod card;
-pub(crate) mod make;
 pub(super) mod backup;
 mod handover;
 mod kit;
@@ -14,30 +13,25 @@ mod rotate;
 mod show;
 mod subject;
 
-use std::{
-    ffi::OsString,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use bocage_node::{
-    control::api,
+use bocage_api::{
     keyfile::{KeyFile, KeyFileError, Kind},
-    settings::Folder,
+    words::Code,
 };
-use bocage_protocol::{
-    codec,
-    id::{NodeId, OperatorId, PartyId},
-    identity::{Lineage, Standing},
-};
-use clap::Subcommand;
-
-use crate::{
+use bocage_client::{
     control::Control,
     failure::{Exit, Failure},
     folders,
     invocation::Invocation,
     target::Target,
 };
+use bocage_protocol::{
+    codec,
+    id::{NodeId, OperatorId, PartyId},
+    identity::{Lineage, NodeCertificate, Signed, Standing},
+};
+use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Keys {
@@ -79,7 +73,7 @@ impl Keys {
 
 /// A key file, or what is wrong with it.
 fn load(path: &Path) -> Result<KeyFile, Failure> {
-    KeyFile::load_any(path).map_err(|error| match crate::kit::read_if_kit(path) {
+    KeyFile::load_any(path).map_err(|error| match bocage_client::kit::read_if_kit(path) {
         Ok(Some(_)) => not_a_key_file(path),
         _ => no_key(&error),
     })
@@ -115,13 +109,6 @@ fn lineage_of(key: &KeyFile, path: &Path) -> Result<Lineage, Failure> {
     })
 }
 
-/// `path` with something behind its name.
-pub(crate) fn beside(path: &Path, more: &str) -> PathBuf {
-    let mut name = OsString::from(path.as_os_str());
-    name.push(more);
-    name.into()
-}
-
 /// The node that is told: `--node`, else the folder's own if it runs, else this machine's, else a demo's. Over TCP `key`
 /// signs.
 fn control(at: &Invocation, folder: Option<&Path>, key: &KeyFile) -> Result<Control, Failure> {
@@ -138,7 +125,7 @@ fn control(at: &Invocation, folder: Option<&Path>, key: &KeyFile) -> Result<Cont
 
 /// What a node knows of a party's changes of keys; `None`: of none.
 async fn known(control: &Control, party: PartyId) -> Result<Option<Lineage>, Failure> {
-    let answer: api::Lineage = match control.get(&format!("/v1/keys/{party}")).await {
+    let answer: bocage_api::node::Lineage = match control.get(&format!("/v1/keys/{party}")).await {
         Ok(answer) => answer,
         Err(failure) if failure.exit == Exit::NotFound => return Ok(None),
         Err(failure) => return Err(failure),
@@ -152,7 +139,7 @@ async fn known(control: &Control, party: PartyId) -> Result<Option<Lineage>, Fai
 }
 
 /// What a node knows that an operator has ruled about a node.
-async fn ruling(control: &Control, operator: OperatorId, node: NodeId) -> Result<api::Ruling, Failure> {
+async fn ruling(control: &Control, operator: OperatorId, node: NodeId) -> Result<bocage_api::node::Ruling, Failure> {
     control.get(&format!("/v1/rulings/{operator}/{node}")).await
 }
 
@@ -186,17 +173,28 @@ fn warn_an_elector(at: &Invocation, key: &KeyFile) {
 pub(crate) async fn certify(at: &Invocation, folders: &[PathBuf], operator: &KeyFile) -> Result<usize, Failure> {
     let mut running = 0;
     for folder in folders {
-        let signed = Folder::certify(folder, operator, bocage_node::settings::wall())
-            .map_err(|error| Failure::new(Exit::Failed, "node-folder", error.to_string()))?;
+        let signed = certify_directory(folder, operator)?;
         let socket = Target::socket(folder);
         if folder.join("control.sock").exists() {
             match at.control_at(socket, None).certificate(&signed).await {
                 Ok(()) => running += 1,
                 // A socket that a dead daemon left.
-                Err(failure) if failure.code == "no-node" => {}
+                Err(failure) if failure.code() == Code::NoNode => {}
                 Err(failure) => return Err(failure),
             }
         }
     }
     Ok(running)
+}
+
+#[cfg(feature = "node")]
+fn certify_directory(directory: &Path, operator: &KeyFile) -> Result<Signed<NodeCertificate>, Failure> {
+    bocage_node::settings::Folder::certify(directory, operator, bocage_api::time::wall())
+        .map_err(|error| Failure::new(Exit::Failed, "node-folder", error.to_string()))
+}
+
+#[cfg(not(feature = "node"))]
+fn certify_directory(directory: &Path, _: &KeyFile) -> Result<Signed<NodeCertificate>, Failure> {
+    let what = format!("the client cannot certify the node in {}", directory.display());
+    Err(Failure::new(Exit::Usage, "full-build", what).next("with the full build, run: bocage node renew"))
 }

@@ -5,14 +5,11 @@ use std::{
 };
 
 use age::secrecy::SecretString;
+use bocage_client::failure::{Exit, Failure};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    failure::{Exit, Failure},
-    say,
-    verb::secrets::set::Unseen,
-};
+use crate::{say, terminal::Unseen};
 
 /// Shorter ones are guessed.
 const CHARS_MIN: usize = 10;

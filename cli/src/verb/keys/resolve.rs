@@ -1,7 +1,11 @@
 //! `bocage keys resolve`: an operator answers for what its node said twice.
 use std::path::PathBuf;
 
-use bocage_node::{keyfile::Kind, settings::wall};
+use bocage_api::{keyfile::Kind, time::wall};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{
     identity::{Ruled, Ruling, Signed},
     record::KeyWord,
@@ -10,10 +14,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::{control, folder_around, lineage_of, load_kind, ruling, subject::Subject};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:

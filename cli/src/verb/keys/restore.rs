@@ -2,17 +2,18 @@
 use std::path::{Path, PathBuf};
 
 use age::scrypt::Identity;
-use clap::Args;
-use serde_json::json;
-
-use super::{backup::write_new, load, not_a_key_file, passphrase::From};
-use crate::{
+use bocage_api::words::Code;
+use bocage_client::{
     failure::{Exit, Failure},
     folders,
     invocation::Invocation,
     kit::{self, Kit},
-    say,
 };
+use clap::Args;
+use serde_json::json;
+
+use super::{backup::write_new, load, not_a_key_file, passphrase::From};
+use crate::say::{self, Results as _};
 
 /// The base-2 logarithm of the highest scrypt cost, as in the `age` program. The library would derive it from this
 /// machine's speed, and refuse a backup from a faster one.
@@ -31,13 +32,13 @@ pub(crate) struct Restore {
 
 impl Restore {
     pub(super) fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let to = self.to.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
+        let to = self.to.or_else(|| at.key.clone()).map_or_else(folders::tenant_key, Ok)?;
         let sealed = kit::read_bytes(&self.backup)?;
         if Kit::parse(&sealed).is_ok() {
             return Err(not_a_key_file(&self.backup));
         }
         let bytes = decrypt(&self.backup, &sealed, &self.passphrase)?;
-        bocage_node::durable::create_parents(&to).map_err(|error| Failure::io(to.display(), &error))?;
+        bocage_api::durable::create_parents(&to).map_err(|error| Failure::io(to.display(), &error))?;
         write_new(&to, kit::key_file_only(&bytes), super::backup::USE_TO)?;
         let key = load(&to)?;
         if let Ok(kit) = Kit::parse(&bytes) {
@@ -58,6 +59,6 @@ pub(crate) fn decrypt(path: &Path, sealed: &[u8], passphrase: &From) -> Result<V
     identity.set_max_work_factor(WORK_FACTOR_MAX);
     age::decrypt(&identity, sealed).map_err(|error| {
         let what = format!("cannot decrypt {}: {error}", path.display());
-        Failure::new(Exit::Unauthorised, "backup", what).next("check the passphrase and the file")
+        Failure::new(Exit::Unauthorised, Code::Backup, what).next("check the passphrase and the file")
     })
 }

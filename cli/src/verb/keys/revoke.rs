@@ -1,7 +1,8 @@
 //! `bocage keys revoke`: an operator throws one of its nodes out of the mesh.
 use std::path::PathBuf;
 
-use bocage_node::{keyfile::Kind, settings::wall};
+use bocage_api::{keyfile::Kind, time::wall};
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_protocol::{
     identity::{FOR_EVER, Ruled, Ruling, Signed},
     record::KeyWord,
@@ -10,7 +11,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::{control, folder_around, lineage_of, load_kind, ruling, subject::Subject};
-use crate::{failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:

@@ -2,17 +2,19 @@
 
 use std::path::PathBuf;
 
+use bocage_api::words::Code;
+use bocage_client::{
+    failure::{Exit, Failure},
+    holdings,
+    invocation::Invocation,
+    kit,
+    tenant::Tenant,
+};
 use clap::Args;
 use serde_json::json;
 
 use super::handover;
-use crate::{
-    failure::{Exit, Failure},
-    holdings,
-    invocation::Invocation,
-    kit, say,
-    tenant::Tenant,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
@@ -28,7 +30,7 @@ pub(crate) struct Rewrap {
 
 impl Rewrap {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let tenant = Tenant::load(at.globals.key.as_ref())?;
+        let tenant = Tenant::load(at.key.as_ref())?;
         let mut others = Vec::new();
         for path in &self.files {
             others.extend(kit::keys_in(path)?);
@@ -39,7 +41,7 @@ impl Rewrap {
         problems.extend(backups.problems);
         if !problems.is_empty() {
             let exit = if backups.opened.is_empty() { Exit::Failed } else { Exit::Partial };
-            return Err(Failure::new(exit, "backup", problems.join("\n")).next(handover::REWRAP_ADVICE));
+            return Err(Failure::new(exit, Code::Backup, problems.join("\n")).next(handover::REWRAP_ADVICE));
         }
         let targets: Vec<_> =
             backups.opened.iter().map(|(app, url)| json!({ "app": app.name, "target": url })).collect();

@@ -2,25 +2,23 @@
 //! lies beside the old one until a node was told.
 use std::path::{Path, PathBuf};
 
-use bocage_node::{
+use bocage_api::{
     keyfile::{KeyFile, Kind},
-    settings::wall,
+    time::wall,
+};
+use bocage_client::{
+    control::Control,
+    failure::{Exit, Failure},
+    folders::{self, beside},
+    invocation::Invocation,
+    tenant::Tenant,
 };
 use bocage_protocol::{identity::Lineage, record::KeyWord};
 use clap::Args;
 use serde_json::json;
 
-use super::{
-    beside, certify, control, folder_around, handover, known, lineage_of, load, no_key, stronger, warn_an_elector,
-};
-use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-    say,
-    tenant::Tenant,
-};
+use super::{certify, control, folder_around, handover, known, lineage_of, load, no_key, stronger, warn_an_elector};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -48,7 +46,7 @@ pub(super) struct Replaced {
 
 impl Rotate {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let path = self.file.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
+        let path = self.file.or_else(|| at.key.clone()).map_or_else(folders::tenant_key, Ok)?;
         let old = load(&path)?;
         let party = lineage_of(&old, &path)?.genesis.party_id();
         let mut dirs = self.dirs;

@@ -1,19 +1,19 @@
 //! `bocage keys show`: whose key a file holds.
 use std::path::{Path, PathBuf};
 
-use bocage_node::keyfile::Kind;
+use bocage_api::keyfile::Kind;
+use bocage_client::{
+    failure::Failure,
+    folders,
+    invocation::Invocation,
+    kit::{self, Kit},
+};
 use bocage_protocol::id::AttestorId;
 use clap::Args;
 use serde_json::json;
 
 use super::{card, load};
-use crate::{
-    failure::Failure,
-    folders,
-    invocation::Invocation,
-    kit::{self, Kit},
-    say,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
@@ -23,7 +23,7 @@ pub(crate) struct Show {
 
 impl Show {
     pub(super) fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let path = self.file.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
+        let path = self.file.or_else(|| at.key.clone()).map_or_else(folders::tenant_key, Ok)?;
         let key = match load(&path) {
             Ok(key) => key,
             Err(failure) => {

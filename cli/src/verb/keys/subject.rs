@@ -1,12 +1,10 @@
 //! The node that an operator rules on. A ruling on another's node is taken and spread like any other, and does nothing: so he is told
 //! before he believes in it.
-use bocage_node::control::api;
-use bocage_protocol::{id::NodeId, identity::Genesis};
-
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
-    roll::is_id,
+    whose::is_id,
 };
+use bocage_protocol::{id::NodeId, identity::Genesis};
 
 /// Which node is meant.
 pub(super) struct Subject {
@@ -17,7 +15,11 @@ pub(super) struct Subject {
 
 impl Subject {
     /// By its id; or by how that begins, as tables show it, if the node of this `status` knows it.
-    pub(super) fn find(text: &str, operator: &Genesis, status: Option<&api::Node>) -> Result<Self, Failure> {
+    pub(super) fn find(
+        text: &str,
+        operator: &Genesis,
+        status: Option<&bocage_api::node::Node>,
+    ) -> Result<Self, Failure> {
         let mut known: Vec<_> = status.into_iter().flat_map(acquaintances).filter(|(id, _)| is_id(id, text)).collect();
         known.sort_unstable();
         known.dedup();
@@ -47,7 +49,7 @@ impl Subject {
 const WHOLE_ID: &str = "use the full ID from `bocage node status --output json` on that node or a peer";
 
 /// Ids of nodes, and what their operators are called.
-fn acquaintances(status: &api::Node) -> impl Iterator<Item = (&str, &str)> {
+fn acquaintances(status: &bocage_api::node::Node) -> impl Iterator<Item = (&str, &str)> {
     let peers = status.peers.iter().map(|peer| (peer.node_id.as_str(), peer.operator.as_str()));
     let contradicted =
         status.keys.contradicted.iter().filter_map(|it| Some((it.node_id.as_str(), it.operator.as_deref()?)));

@@ -1,12 +1,13 @@
 //! `bocage kv cas`: compare and swap: write a key only if it still is what was read.
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::cell::Write;
 use clap::Args;
 
 use super::{Place, value};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 pub(crate) struct Cas {

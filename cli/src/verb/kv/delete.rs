@@ -1,9 +1,10 @@
 //! `bocage kv delete`: take a key away; harmless when it is not there.
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_protocol::cell::Write;
 use clap::Args;
 
 use super::Place;
-use crate::{failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 pub(crate) struct Delete {

@@ -1,17 +1,17 @@
 //! `bocage kv get`: one key's value, byte by byte, as of now.
 use std::io::IsTerminal as _;
 
-use bocage_node::control::api::Value;
+use bocage_api::app::Value;
+use bocage_client::{
+    control::encode,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use clap::Args;
 use serde_json::json;
 
 use super::Place;
-use crate::{
-    control::encode,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say;
 
 #[derive(Debug, Args)]
 pub(crate) struct Get {

@@ -1,9 +1,10 @@
 //! `bocage kv list`: keys of a store, in order.
-use bocage_node::control::api::Keys;
+use bocage_api::app::Keys;
+use bocage_client::{control::encode, failure::Failure, invocation::Invocation};
 use clap::Args;
 
 use super::Place;
-use crate::{control::encode, failure::Failure, invocation::Invocation, say};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {

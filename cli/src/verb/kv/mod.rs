@@ -8,20 +8,19 @@ mod delete;
 
 use std::io::Read as _;
 
-use bocage_node::control::api::Applied;
+use bocage_api::app::Applied;
+use bocage_client::{
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    tenant::Tenant,
+};
 use bocage_protocol::{
     cell::{TenantAction, Write},
     codec::Blob,
     id::CellId,
 };
 use clap::{Args, Subcommand};
-
-use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    tenant::Tenant,
-};
 
 /// What a cell takes as one value.
 const VALUE_BYTES_MAX: usize = 1 << 20;

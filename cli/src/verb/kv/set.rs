@@ -1,9 +1,10 @@
 //! `bocage kv set`: write a key, whatever it held.
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_protocol::cell::Write;
 use clap::Args;
 
 use super::{Place, value};
-use crate::{failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 pub(crate) struct Set {

@@ -2,17 +2,22 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bocage_node::traffic::{VISITS_PAGE_MAX, Visit};
+use bocage_api::{
+    visits::{VISITS_PAGE_MAX, Visit},
+    words::Code,
+};
+use bocage_client::{
+    control::{
+        Control,
+        hosts::{self, PARALLEL_MAX},
+    },
+    failure::{Exit, Failure},
+};
 use bocage_protocol::id::CellId;
 use futures::StreamExt as _;
 
 use super::{SORTED_BYTES_MAX, Since, Sorted};
-use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    hosts, say,
-    verb::metrics::{PARALLEL_MAX, serving_nodes},
-};
+use crate::{say, verb::metrics::serving_nodes};
 
 const POLL: Duration = Duration::from_secs(1);
 /// Pages of one node's access log in a row. That is more than it stores, so a busy app cannot keep the command running.
@@ -56,7 +61,7 @@ pub(super) async fn show(control: &Control, cell: CellId, since: Option<Since>, 
             say::warning(format!("{skipped} more came too fast to be logged; `bocage metrics` counts all requests"));
         }
         if !follow {
-            let failure = || Failure::new(Exit::Failed, "lost", "none of the app's nodes sent an access log");
+            let failure = || Failure::new(Exit::Failed, Code::Lost, "none of the app's nodes sent an access log");
             return sources.values().any(|it| !it.is_silent).then_some(()).ok_or_else(failure);
         }
         tokio::time::sleep(POLL).await;

@@ -1,15 +1,14 @@
 //! `bocage mesh cosign`: a second elector's yes on an invite, so that whoever comes with it waits for nobody.
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::identity::Signed;
 use clap::Args;
 use serde_json::json;
 
 use super::invitation::Invitation;
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    roll::Elector,
-    verb::node::bad_token,
-};
+use crate::{roll::Elector, say::Results as _, verb::node::bad_token};
 
 #[derive(Debug, Args)]
 pub(crate) struct Cosign {
@@ -22,7 +21,7 @@ pub(crate) struct Cosign {
 impl Cosign {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let Invitation { mut token, zone } = Invitation::parse(&self.invite).map_err(|error| bad_token(&error))?;
-        let invite = token.usable(bocage_node::settings::wall()).map_err(|error| bad_token(&error))?;
+        let invite = token.usable(bocage_api::time::wall()).map_err(|error| bad_token(&error))?;
         let known = self.elector.known(at).await?;
         let key = self.elector.elector_key(&known)?;
         if invite.mesh != known.charter.mesh || invite.charter != known.charter.hash() {

@@ -1,21 +1,24 @@
 //! `bocage mesh found`: the node of this folder is the first of a new mesh, and its operator the founder.
 use std::process::ExitCode;
 
-use bocage_node::{
-    keyfile::{KeyFile, Kind},
-    settings::{Settings, SettingsError},
+use bocage_api::keyfile::{KeyFile, Kind};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
 };
+use bocage_node::settings::{Settings, SettingsError};
 use clap::Args;
 use serde_json::json;
 
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    verb::keys::card,
-    verb::node::{
-        Folder,
-        init::{self, refused},
-        make::Make,
+    say::Results as _,
+    verb::{
+        keys::card,
+        node::{
+            Folder,
+            init::{self, refused},
+            make::Make,
+        },
     },
 };
 

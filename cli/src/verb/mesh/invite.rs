@@ -2,7 +2,11 @@
 //! must run when the invite is used.
 use std::time::Duration;
 
-use bocage_node::settings::wall;
+use bocage_api::time::wall;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{
     charter::{Invite as Statement, InviteId, Seat, Token},
     id::NodeId,
@@ -14,10 +18,8 @@ use serde_json::json;
 
 use super::invitation::Invitation;
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::Elector,
-    say,
+    say::{self, Results as _},
     verb::node::{
         init::peer_suffix,
         make::{address, expand},

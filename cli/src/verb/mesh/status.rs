@@ -2,18 +2,18 @@
 
 use std::fmt::Write as _;
 
-use bocage_node::control::sovereignty::{Distribution, MeshStatus, Share};
-use bocage_protocol::id::OperatorId;
-use clap::Args;
-
-use crate::{
+use bocage_api::shares::{Distribution, MeshStatus, Share};
+use bocage_client::{
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
-    roll::is_id,
-    say,
-    verb::{offer::Whose, plan::require_sovereignty},
+    old_nodes::require_sovereignty,
+    whose::{Whose, is_id},
 };
+use bocage_protocol::id::OperatorId;
+use clap::Args;
+
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
+use bocage_api::words::HealthState;
+use bocage_client::{failure::Failure, invocation::Invocation, whose::Whose};
 use bocage_node::hoster::HostedApp;
 use clap::Args;
 
@@ -9,7 +11,7 @@ use super::{
     hosted::{Hosted, cores},
     pause,
 };
-use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Resources are shown as used / reserved. CPU use is the time since the instances started.
@@ -58,7 +60,9 @@ fn shown(Hosted { apps, deleted, conditions, .. }: &Hosted) -> String {
         let _ = writeln!(text, "{}", say::printable(&format!("{app} ({}) {state} ({reason})", say::short(cell))));
     };
     for app in apps {
-        if let Some(health) = app.health.as_ref().filter(|health| matches!(&health.state[..], "down" | "degraded")) {
+        if let Some(health) =
+            app.health.as_ref().filter(|health| matches!(health.state(), HealthState::Down | HealthState::Degraded))
+        {
             note(&app.app, &app.cell, &format!("is {}", health.state), &health.summary);
         }
         if let Some(reason) = &app.eviction {

@@ -3,18 +3,14 @@
 use std::{
     collections::BTreeSet,
     ffi::OsStr,
-    fs,
-    io::{self},
+    fs, io,
     path::{Path, PathBuf},
 };
 
-use bocage_node::{
-    hoster::Conditions,
-    settings::{FILE, Folder as NodeFolder},
-};
+use bocage_api::directory::FILE;
+use bocage_client::failure::Failure;
+use bocage_node::{hoster::Conditions, settings::Folder as NodeFolder};
 use bocage_protocol::text;
-
-use crate::failure::Failure;
 
 /// There while an attempt is under way. Holds the settings as they were; empty: there were none.
 const MARK: &str = "joining";
@@ -80,7 +76,7 @@ impl Drop for Attempt {
 
 /// A file that is there whole or not at all, whatever happens to the machine.
 fn keep(path: &Path, name: &str, text: &str) -> io::Result<()> {
-    bocage_node::durable::write(&path.join(name), text)
+    bocage_api::durable::write(&path.join(name), text)
 }
 
 /// The operator's key in this folder, with what lies beside it: recovery keys, retired keys.

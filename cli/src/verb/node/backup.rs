@@ -6,18 +6,18 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bocage_node::{
-    durable,
-    settings::{FILE, Folder as NodeFolder, Settings},
+use bocage_api::{directory::FILE, durable, words::Code};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
 };
+use bocage_node::settings::{Folder as NodeFolder, Settings};
 use clap::Args;
 use serde_json::json;
 
 use super::{Folder, init::refused};
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
+    say::{self, Results as _},
     verb::keys::{
         backup::{encrypt, write_new},
         passphrase::From,
@@ -98,7 +98,9 @@ impl Restore {
         let is_unpacked = tar::Archive::new(&archive[..]).unpack(draft.path()).is_ok();
         if !is_unpacked || !draft.path().join(FILE).exists() {
             let what = format!("{} is not a node's backup, or the disk is full", self.file.display());
-            return Err(Failure::new(Exit::Usage, "backup", what).next("for a key's backup, run: bocage keys restore"));
+            return Err(
+                Failure::new(Exit::Usage, Code::Backup, what).next("for a key's backup, run: bocage keys restore")
+            );
         }
         // Root restores for the service's user, who owns the directory above.
         let owner = parent.metadata().map_err(failed)?;

@@ -1,17 +1,19 @@
 //! `bocage node drain`: a node is emptied; others take over its votes and instances, then it may be stopped.
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use bocage_node::control::drain::{self, Held, NewDrain};
-use clap::Args;
-
-use crate::{
+use bocage_client::{
     changes::Changes,
     control::Control,
     failure::{Exit, Failure},
     invocation::Invocation,
+    whose::Whose,
+};
+use bocage_node::control::drain::{self, Held, NewDrain};
+use clap::Args;
+
+use crate::{
     quantity::Time,
-    say,
-    verb::offer::Whose,
+    say::{self, Results as _},
 };
 
 /// Cells that are remembered of a drain: as many as a node that leaves says it was in.
@@ -54,7 +56,7 @@ impl Drain {
         if self.undo {
             control.put_json("/v1/drain", &None::<NewDrain>).await?;
             at.say.done(
-                &control.drain().await?,
+                &control.get::<drain::Drain>("/v1/drain").await?,
                 "Drain cancelled. The node accepts voters and leases again. Moved workloads do not move back.",
             );
             return Ok(());
@@ -83,7 +85,7 @@ impl How {
         super::hosted::warn_of_deleted(control).await;
         let (mut cells, mut told, mut changes) = (BTreeSet::new(), None, Changes::of_node());
         loop {
-            let now = control.drain().await?;
+            let now = control.get::<drain::Drain>("/v1/drain").await?;
             cells.extend(now.held.iter().map(|held| held.cell.clone()).take(CELLS_MAX));
             let line = progress(&now.held);
             if told.as_ref() != Some(&line) {

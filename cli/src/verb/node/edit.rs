@@ -1,11 +1,11 @@
 //! Changes to a node's `bocage.toml` that leave its owner's words and comments where they are.
 use std::{fs, path::Path};
 
-use bocage_node::settings::{FILE, OfferSettings};
+use bocage_api::directory::FILE;
+use bocage_client::failure::{Exit, Failure};
+use bocage_node::settings::OfferSettings;
 use bocage_protocol::{id::MeshId, text};
 use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
-
-use crate::failure::{Exit, Failure};
 
 /// Adds addresses to `mesh.bootstrap`; says how many are new.
 pub(crate) fn bootstrap(folder: &Path, addresses: &[String]) -> Result<usize, Failure> {
@@ -69,7 +69,7 @@ pub(crate) fn change(folder: &Path, edit: impl FnOnce(&mut DocumentMut)) -> Resu
         Failure::new(Exit::Usage, "node-folder", format!("{}: {error}", path.display()))
     })?;
     edit(&mut document);
-    bocage_node::durable::write(&path, document.to_string()).map_err(io)
+    bocage_api::durable::write(&path, document.to_string()).map_err(io)
 }
 
 #[cfg(test)]

@@ -2,13 +2,18 @@
 
 use std::{collections::BTreeMap, process::ExitCode};
 
+use bocage_client::{
+    failure::Failure,
+    invocation::Invocation,
+    whose::{Whose, is_id},
+};
 use bocage_node::hoster::{Change, Evicted};
 use bocage_protocol::id::CellId;
 use clap::Args;
 use serde_json::json;
 
 use super::hosted::{Hosted, Removal, only};
-use crate::{failure::Failure, invocation::Invocation, roll::is_id, say, verb::offer::Whose};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

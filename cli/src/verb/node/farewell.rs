@@ -1,18 +1,16 @@
 //! The steps of `bocage node leave` that concern customers and money.
 
-use bocage_node::{
-    billing::Suspended,
-    contracts::{Contract, Order},
-};
-use http::Method;
-
-use crate::{
+use bocage_api::billing::Suspended;
+use bocage_client::{
+    billing::books::Books,
     control::{self, Control},
     failure::Failure,
     invocation::Invocation,
-    say,
-    verb::billing::books::Books,
 };
+use bocage_node::contracts::{Contract, Order};
+use http::Method;
+
+use crate::say;
 
 pub(super) const MONEY: &str = "Then invoice your customers (bocage invoice) and settle with the other hosters (bocage \
     settle).";

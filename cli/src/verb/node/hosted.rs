@@ -2,24 +2,21 @@
 
 use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 
-use bocage_node::{
-    control::roll::Roll,
-    hoster::{Change, Conditions, HostedApp},
+use bocage_api::roll::Roll;
+use bocage_client::{
+    changes::Changes,
+    control::{Control, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::{Whose, is_id},
 };
+use bocage_node::hoster::{Change, Conditions, HostedApp};
 use bocage_protocol::id::TenantId;
 use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::{
-    changes::Changes,
-    control::{Control, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    roll::is_id,
-    say,
-    verb::offer::Whose,
-};
+use crate::say::{self, Results as _};
 
 const APPS: &str = "/v1/node/apps";
 const CONDITIONS: &str = "/v1/node/conditions";

@@ -6,9 +6,17 @@ use std::{
     process::ExitCode,
 };
 
-use bocage_node::{
+use bocage_api::{
     keyfile::{KeyFile, KeyFileError, Kind},
-    settings::{Entry, Folder as NodeFolder, SettingsError, wall},
+    time::wall,
+};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    tenant::first_key::{self, Recovery},
+};
+use bocage_node::{
+    settings::{Entry, Folder as NodeFolder, SettingsError},
     transport::peer_of,
 };
 use bocage_protocol::{
@@ -21,11 +29,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::{Folder, edit, make::Make};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    verb::keys::make::{self, Recovery},
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -77,7 +81,7 @@ impl Init {
                 path.display(),
                 made.operator.name,
                 made.operator_key.display(),
-                make::told(&made.apart),
+                first_key::told(&made.apart),
             ),
         );
         Ok(ExitCode::SUCCESS)

@@ -8,12 +8,20 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bocage_api::{
+    keyfile::{KeyFile, Kind},
+    roll::Roll,
+    time::wall,
+};
+use bocage_client::{
+    failure::{Exit, Failure},
+    folders,
+    invocation::Invocation,
+};
 use bocage_node::{
-    control::roll::Roll,
     daemon::Daemon,
     handle::Ask,
-    keyfile::{KeyFile, Kind},
-    settings::{Entry, Folder as NodeFolder, Settings, SettingsError, wall},
+    settings::{Entry, Folder as NodeFolder, Settings, SettingsError},
 };
 use bocage_protocol::{
     charter::{BadToken, CaseShown, Counted, RollShown},
@@ -33,10 +41,7 @@ use super::{
     run::{self, Run},
 };
 use crate::{
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-    say,
+    say::{self, Results as _},
     verb::mesh::invitation::Invitation,
 };
 

@@ -1,22 +1,23 @@
 //! `bocage node leave`: a node is emptied, writes down who holds what it held, and ends for good.
 use std::fmt::Write as _;
 
-use bocage_node::control::{
-    drain::{self, Left},
-    roll::{Party, Roll},
+use bocage_api::roll::{Party, Roll};
+use bocage_client::{
+    confirm::{self, Answer},
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::Whose,
 };
+use bocage_node::control::drain::{self, Left};
 use clap::Args;
 use serde_json::json;
 
 use super::{drain::How, farewell};
 use crate::{
-    confirm::{self, Answer},
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::Elector,
-    say,
-    verb::{charter::amend::offer_without, offer::Whose},
+    say::{self, Results as _},
+    verb::charter::amend::offer_without,
 };
 
 #[derive(Debug, Args)]
@@ -75,7 +76,8 @@ impl Leave {
         if let Err(failure) = farewell::close_books(self.whose.control(at)?).await {
             say::warning(format!("not all statements are signed: {}", failure.what));
         }
-        let left = control.leave(&drain::Leave { cells: drained.cells.into_iter().collect() }).await?;
+        let left: drain::Left =
+            control.put_once("/v1/leave", &drain::Leave { cells: drained.cells.into_iter().collect() }).await?;
         at.say.result(&left, shown);
         Ok(())
     }

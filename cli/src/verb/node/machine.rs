@@ -2,15 +2,13 @@
 //! app that fails on it.
 use std::path::Path;
 
+use bocage_client::failure::{Exit, Failure};
 use bocage_node::{
     machine::{cpu_millis, memory_mib},
     settings::OfferSettings,
 };
 
-use crate::{
-    failure::{Exit, Failure},
-    say,
-};
+use crate::say;
 
 /// A machine's resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +73,7 @@ fn disk_gib(folder: &Path) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::verb::offer::set::euro;
+    use crate::quantity::euro;
 
     #[test]
     fn an_offer_beyond_the_machine_is_refused_by_the_resource_that_it_lacks() {

@@ -6,11 +6,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use bocage_api::{keyfile::KeyFile, time::wall};
+use bocage_client::{
+    failure::{Exit, Failure},
+    tenant::first_key::Recovery,
+};
 use bocage_node::{
     hoster::Conditions,
     hosting::runner,
-    keyfile::KeyFile,
-    settings::{Folder as NodeFolder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings, wall},
+    settings::{Folder as NodeFolder, ListenSettings, MeshSettings, NodeSettings, OfferSettings, Settings},
     transport::{ADDRESS_HELP, node_of_address, parse_addresses},
 };
 use bocage_protocol::{
@@ -26,13 +30,7 @@ use super::{
     machine::Machine,
     public::PublicEdge,
 };
-use crate::{
-    failure::{Exit, Failure},
-    verb::{
-        keys::make::Recovery,
-        offer::set::{Terms, euro},
-    },
-};
+use crate::{quantity::euro, verb::offer::set::Terms};
 
 /// The port for other nodes, UDP and TCP.
 const MESH_PORT: u16 = 4_001;

@@ -28,14 +28,15 @@ use std::{
     process::ExitCode,
 };
 
+use bocage_client::{failure::Failure, folders, invocation::Invocation};
 use bocage_node::settings::Hosting;
 use clap::{Args, Subcommand};
 use rustix::fs::Mode;
 
-pub(crate) use join::bad_token;
-
 use super::wait;
-use crate::{failure::Failure, folders, invocation::Invocation};
+use crate::service;
+
+pub(crate) use join::bad_token;
 
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
@@ -84,13 +85,13 @@ impl Folder {
     /// The path, for a command that creates files there. They will be private, and belong to the node's user.
     pub(crate) fn for_writing(&self) -> Result<PathBuf, Failure> {
         let path = self.path()?;
-        folders::become_owner(&path)?;
+        service::become_owner(&path)?;
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
         Ok(path)
     }
 
     pub(crate) fn start_command(&self) -> String {
-        let service = Path::new(folders::SERVICE_HOME).join("node");
+        let service = Path::new(bocage_api::durable::SERVICE_HOME).join("node");
         if !self.path().is_ok_and(|path| path == service) {
             return format!("bocage node run{}", self.flag());
         }

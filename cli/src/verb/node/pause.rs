@@ -2,18 +2,20 @@
 
 use std::{fmt::Write as _, time::Duration};
 
+use bocage_client::{
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::Whose,
+};
 use bocage_node::internal::{NewPause, Pause as State, Remark};
 use bocage_protocol::internal::pause::PAUSE_MAX;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
     quantity::Time,
-    say,
-    verb::offer::Whose,
+    say::{self, Results as _},
 };
 
 const PATH: &str = "/v1/node/pause";

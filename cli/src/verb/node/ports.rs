@@ -7,13 +7,13 @@ use std::{
     time::Duration,
 };
 
+use bocage_api::time::wall;
+use bocage_client::folders;
 use bocage_node::{
     daemon::StartError,
-    settings::{Folder, Hosting, wall},
+    settings::{Folder, Hosting},
     transport::{self, TransportError},
 };
-
-use crate::folders;
 
 pub(super) fn check(folder: &Folder) -> Result<(), StartError> {
     // Another check holds a port for only a moment.

@@ -5,12 +5,12 @@ use std::{
     path::Path,
 };
 
+use bocage_client::failure::Failure;
 use bocage_node::transport::parse_addresses;
 use clap::Args;
 use toml_edit::{Array, table, value};
 
 use super::{edit, make::any_address};
-use crate::failure::Failure;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub(super) struct PublicEdge {

@@ -1,5 +1,6 @@
 //! `bocage tenant quota`: how much each tenant may reserve on one node.
 
+use bocage_client::{failure::Failure, invocation::Invocation, whose::Whose};
 use bocage_node::hoster::{Amounts, Change, Conditions, Quota};
 use bocage_protocol::{id::TenantId, quantity};
 use clap::{ArgGroup, Args};
@@ -7,7 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::hosted::{Hosted, cores};
-use crate::{failure::Failure, invocation::Invocation, say, verb::offer::Whose};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("subject")), group(ArgGroup::new("limit").multiple(true).requires("subject")))]

@@ -1,5 +1,12 @@
 //! `bocage node refuse`: stops one node from running, forwarding and resolving an app.
 
+use bocage_client::{
+    control::Repeat,
+    failure::Failure,
+    invocation::Invocation,
+    old_nodes::explain_old_node,
+    whose::{Whose, is_id},
+};
 use bocage_node::hoster::Refused;
 use bocage_protocol::id::TenantId;
 use clap::Args;
@@ -7,13 +14,8 @@ use serde_json::json;
 
 use super::hosted::{Hosted, only};
 use crate::{
-    authority::explain_old_node,
-    control::Repeat,
-    failure::Failure,
-    invocation::Invocation,
-    roll::is_id,
-    say,
-    verb::{offer::Whose, whois},
+    say::{self, Results as _},
+    verb::whois,
 };
 
 #[derive(Debug, Args)]

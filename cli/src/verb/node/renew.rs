@@ -1,19 +1,17 @@
 //! `bocage node renew`: a new certificate for the node of a folder, by its operator's key. A node that runs takes it at once.
 use std::path::PathBuf;
 
-use bocage_node::{
-    keyfile::{KeyFile, Kind},
-    settings,
+use bocage_api::keyfile::{KeyFile, Kind};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
 };
+use bocage_node::settings;
 use clap::Args;
 use serde_json::json;
 
 use super::Folder;
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    verb::keys,
-};
+use crate::{say::Results as _, verb::keys};
 
 #[derive(Debug, Args)]
 #[command(after_help = "A node renews its certificate automatically if its directory contains the operator key.

@@ -7,11 +7,16 @@ use std::{
     time::Duration,
 };
 
+use bocage_api::{directory::FILE, words::Code};
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_node::{
     control::drain::{LEFT, Left},
     daemon::{self, Daemon, StartError},
     runtime::Compiler,
-    settings::{FILE, Folder as NodeFolder, Settings},
+    settings::{Folder as NodeFolder, Settings},
     tape::{TapeError, TapeSettings},
 };
 use bocage_protocol::quantity::country_warning;
@@ -28,12 +33,7 @@ use tracing_subscriber::{
 };
 
 use super::{Folder, attempt::Attempt, init::refused, ports, repeats::REPEATS};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    quantity::Bytes,
-    verb::compile::COMPILE,
-};
+use crate::{quantity::Bytes, say::Results as _, verb::compile::COMPILE};
 
 /// The node waits much and computes little; guests that compute move to threads of their own.
 const WORKERS: usize = 2;
@@ -276,7 +276,7 @@ pub(crate) fn log(format: LogFormat, verbose: u8) {
 pub(super) fn not_started(error: &StartError, flag: &str) -> Failure {
     match error {
         StartError::Settings(error) => refused(error, flag),
-        StartError::Port { what, addr, .. } => Failure::new(Exit::Failed, "port", error.to_string()).next(format!(
+        StartError::Port { what, addr, .. } => Failure::new(Exit::Failed, Code::Port, error.to_string()).next(format!(
             "find the process using the port (ss -ltnp 'sport = :{}'), or change {}{what}",
             addr.port(),
             if what.contains('.') { "" } else { "listen." }

@@ -1,19 +1,18 @@
 //! `bocage node status`: what a node knows of itself and its mesh.
 use std::fmt::Write as _;
 
-use bocage_node::{
-    control::api::{Node, Trust},
-    settings::wall,
+use bocage_api::{
+    node::{Node, Trust},
+    time::wall,
 };
+use bocage_client::{failure::Failure, invocation::Invocation, whose::Whose};
 use clap::Args;
 
 use crate::{
-    failure::Failure,
-    invocation::Invocation,
-    say,
+    say::{self, Results as _},
     verb::{
         node::{init::peer_suffix, pause},
-        offer::{self, Whose},
+        offer,
     },
 };
 

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use bocage_client::{failure::Failure, invocation::Invocation, whose::Whose};
 use bocage_node::hoster::Change;
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -10,7 +11,7 @@ use super::{
     hosted::{Hosted, Removal},
     quota::Quotas,
 };
-use crate::{failure::Failure, invocation::Invocation, verb::offer::Whose};
+use crate::say::Results as _;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Tenants {

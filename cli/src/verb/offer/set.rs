@@ -1,7 +1,15 @@
 //! `bocage offer set`: change what a node offers, now; and in its settings, where they are at hand, so that it stays so.
 use std::path::Path;
 
-use bocage_node::settings::{Bandwidth, OfferSettings};
+use bocage_api::bandwidth::Bandwidth;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::explain_old_node,
+    target::Target,
+    whose::Whose,
+};
+use bocage_node::settings::OfferSettings;
 use bocage_protocol::{
     quantity::{self, OfferPrice},
     resources::Currency,
@@ -9,12 +17,10 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::{Whose, show::Offered};
+use super::show::Offered;
 use crate::{
-    authority::explain_old_node,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    target::Target,
+    quantity::euro,
+    say::Results as _,
     verb::node::{edit, machine::Machine, make::modest},
 };
 
@@ -112,7 +118,7 @@ impl Set {
             (!self.nothing).then(|| self.terms.over(&before.as_ref().map_or_else(nothing, settings))).transpose()?;
         let folder = match &control.target {
             Target::Unix(socket) => socket.parent().map(Path::to_owned),
-            remote => self.whose.dir.clone().or_else(|| crate::verb::demo::record::folder_of(&remote.to_string())),
+            remote => self.whose.dir.clone().or_else(|| bocage_client::demos::folder_of(&remote.to_string())),
         };
         if let (Some(folder), Some(offer), false) = (&folder, &offer, self.overcommit) {
             Machine::here(folder).check(&self.terms.raised(offer)).map_err(|failure| {
@@ -151,13 +157,8 @@ fn nothing() -> OfferSettings {
     OfferSettings { cpu_millis: 0, memory_mib: 0, disk_gib: 0, ..modest() }
 }
 
-/// What prices are in where nobody says otherwise.
-pub(crate) fn euro() -> Currency {
-    "EUR".parse().expect("three capital letters are a currency")
-}
-
 /// An offer as a node tells it, in the units of settings.
-fn settings(offer: &bocage_node::control::api::Offer) -> OfferSettings {
+fn settings(offer: &bocage_api::node::Offer) -> OfferSettings {
     let cents = |micro: u64| micro.saturating_mul(730).div_ceil(1_000_000);
     OfferSettings {
         cpu_millis: offer.cpu_millis,

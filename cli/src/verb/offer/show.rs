@@ -1,11 +1,13 @@
 //! `bocage offer show`: what a node offers, and how much of it is used.
 use std::fmt::Write as _;
 
-use bocage_node::{control::api::Offer, internal::Booking, settings::Bandwidth};
+use bocage_api::{bandwidth::Bandwidth, node::Offer};
+use bocage_client::{control::Control, failure::Failure, invocation::Invocation, whose::Whose};
+use bocage_node::internal::Booking;
 use clap::Args;
 
-use super::{Whose, shown};
-use crate::{control::Control, failure::Failure, invocation::Invocation, say};
+use super::shown;
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {

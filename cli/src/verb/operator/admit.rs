@@ -1,12 +1,16 @@
 //! `bocage operator admit`: an elector's ballot for an operator who asks. Signed here, carried by whichever node; the others
 //! do so when they like.
-use bocage_node::control::roll::Motion;
+use bocage_api::roll::Motion;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    whose::is_id,
+};
 use clap::Args;
 
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    roll::{Elector, Known, ballot, id_of, is_id, is_void, tally, told},
+    roll::{Elector, Known, ballot, id_of, is_void, tally, told},
+    say::Results as _,
 };
 
 #[derive(Debug, Args)]
@@ -60,7 +64,7 @@ impl Known {
     pub(crate) async fn vote(
         &self,
         id: &[u8; 32],
-        key: &bocage_node::keyfile::KeyFile,
+        key: &bocage_api::keyfile::KeyFile,
         yes: bool,
     ) -> Result<(), Failure> {
         let motion = self.roll.motions.iter().find(|motion| id_of(&motion.id).is_ok_and(|it| it == *id));

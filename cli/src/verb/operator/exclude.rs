@@ -1,13 +1,16 @@
 //! `bocage operator exclude`: moves that an operator be none any more, or says yes where another elector moved it.
-use bocage_node::settings::wall;
+use bocage_api::time::wall;
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::{charter::Matter, id::OperatorId};
 use clap::Args;
 use serde_json::json;
 
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
     roll::{Elector, ballot, id_of, names, stands},
+    say::Results as _,
     verb::charter::amend::offer_without,
 };
 

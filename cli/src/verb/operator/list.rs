@@ -1,8 +1,12 @@
 //! `bocage operator list`
-use bocage_node::control::roll::Roll;
+use bocage_api::roll::Roll;
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 
-use crate::{failure::Failure, invocation::Invocation, roll::Elector, say};
+use crate::{
+    roll::Elector,
+    say::{self, Results as _},
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {

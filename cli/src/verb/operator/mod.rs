@@ -5,9 +5,8 @@ mod list;
 mod recover;
 mod requests;
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Subcommand;
-
-use crate::{failure::Failure, invocation::Invocation};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Operator {

@@ -1,17 +1,19 @@
 //! `bocage operator recover FILE`: an operator whom an app names agrees that it goes on after it has lost its majority.
 use std::path::PathBuf;
 
+use bocage_client::{
+    confirm::{self, Answer},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    recovery,
+};
 use bocage_protocol::{cell::Recovery, identity::Lineage};
 use clap::Args;
 use serde_json::json;
 
 use crate::{
-    confirm::{self, Answer},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    recovery,
     roll::Elector,
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]
@@ -34,7 +36,7 @@ impl Recover {
         let (mut papers, recovery) = recovery::read(&self.file)?;
         let key = self.whose.key()?;
         let lineage: Lineage = key.lineage().expect("an operator's key file has a genesis");
-        if bocage_node::settings::wall() >= recovery.until {
+        if bocage_api::time::wall() >= recovery.until {
             let what = format!("{} expired {}", self.file.display(), say::time(recovery.until.0));
             return Err(Failure::new(Exit::Conflict, "expired", what)
                 .next("ask the tenant to create a new one: bocage recover APP"));

@@ -1,15 +1,14 @@
 //! `bocage operator requests`
-use bocage_node::{
-    control::roll::{Motion, Roll},
-    settings::wall,
+use bocage_api::{
+    roll::{Motion, Roll},
+    time::wall,
 };
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 
 use crate::{
-    failure::Failure,
-    invocation::Invocation,
     roll::{Elector, is_void, names, stands},
-    say,
+    say::{self, Results as _},
 };
 
 #[derive(Debug, Args)]

@@ -1,22 +1,19 @@
 //! What `plan` shows beside the placement: the successor, and the round trips to a quorum and to the app named by `near`.
 
-use bocage_node::{
-    control::{
-        api::Plan,
-        plan::{FullPlan, Near},
-    },
-    internal::Failover,
+use bocage_api::{
+    health::room::Failover,
+    plan::{FullPlan, Near, Plan},
+    words::Role,
+};
+use bocage_client::{
+    control::{self, Control, Repeat},
+    failure::Failure,
 };
 use bocage_protocol::{
     codec, id::TenantId, manifest::Manifest, network::Network, placement::estimated_round_trip, time::millis,
 };
 
-use crate::{
-    control::{self, Control, Repeat},
-    failure::Failure,
-    say,
-    verb::status::failover_line,
-};
+use crate::{say, verb::status::failover_line};
 
 #[derive(serde::Serialize)]
 pub(super) struct Distances {
@@ -92,8 +89,8 @@ impl Distances {
 
 /// The round trip from the instance to the nearest quorum, which an older node does not state.
 fn estimated_fsync_ms(plan: &Plan) -> Option<u64> {
-    let writer = plan.placed.iter().find(|it| it.role == "instance")?;
-    let round_trips = plan.placed.iter().filter(|it| it.role == "voter").map(|voter| {
+    let writer = plan.placed.iter().find(|it| it.role() == Role::Instance)?;
+    let round_trips = plan.placed.iter().filter(|it| it.role() == Role::Voter).map(|voter| {
         if voter.node_id == writer.node_id {
             return Some(0);
         }

@@ -5,29 +5,28 @@ mod tiers;
 
 use std::fmt::Write as _;
 
+use bocage_api::{plan::Plan as Shown, words::Code};
 use bocage_billing::{margin, text::percent};
-use bocage_node::control::api::Plan as Shown;
-use bocage_protocol::{
-    cell::{billing::Amount, state::RULES_OF_SOVEREIGNTY},
-    placement::Policy,
+use bocage_client::{
+    billing::terms::of_login,
+    ceiling,
+    control::Control,
+    failure::Failure,
+    invocation::Invocation,
+    old_nodes::{self, check_requirements},
+    review::Review,
+    status::survives,
 };
+use bocage_protocol::{cell::billing::Amount, placement::Policy};
 use clap::Args;
 
 use self::outline::Outline;
-use super::{billing::terms::of_login, status::survives};
-use crate::{
-    ceiling,
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    review::{self, Review},
-    say,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
     #[command(flatten)]
-    what: crate::project::What,
+    what: bocage_client::project::What,
     /// App name (overrides the manifest)
     #[arg(long, value_name = "APP")]
     name: Option<String>,
@@ -52,13 +51,13 @@ impl Plan {
         let (app, policy) = (&manifest.app, &manifest.policy);
         let (plan, distances) = distances::plan(&control, tenant.id(), &manifest)
             .await
-            .map_err(|it| mention_placement(super::deploy::mention_old_nodes(it, policy), existing.is_some()))?;
+            .map_err(|it| mention_placement(old_nodes::mention_old_nodes(it, policy), existing.is_some()))?;
         let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
         let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing.as_ref()?, policy, &plan));
         let price_ceiling =
             ceiling.and_then(|it| Some(Amount::monthly(it, plan.currency.as_ref()?.parse().ok()?).to_string()));
         if let Some(existing) = &existing {
-            review::warn_of_old_nodes(&existing.full.status, policy);
+            old_nodes::warn_of_old_nodes(&existing.full.status, policy);
             super::contract::warn(&existing.full);
             at.say.step(format!(
                 "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
@@ -95,25 +94,10 @@ impl Plan {
 
 /// A booked mesh has no room for a second copy of an app, which a deploy of that app does not need.
 fn mention_placement(failure: Failure, is_deployed: bool) -> Failure {
-    if !is_deployed || failure.code != "unplaceable" {
+    if !is_deployed || failure.code() != Code::Unplaceable {
         return failure;
     }
     failure.next("this is the plan for a new app: the deployed app keeps its nodes, and needs room only to grow")
-}
-
-/// An older node would drop `[require]` and place the app anywhere.
-pub(crate) async fn check_requirements(control: &Control, policy: &Policy) -> Result<(), Failure> {
-    if policy.requires.is_some() { require_sovereignty(control, "[require]").await } else { Ok(()) }
-}
-
-/// Fails unless the node knows shares and claims.
-pub(crate) async fn require_sovereignty(control: &Control, feature: &str) -> Result<(), Failure> {
-    let status: serde_json::Value = control.get("/v1/status").await?;
-    if status["rules"].as_u64() >= Some(RULES_OF_SOVEREIGNTY.into()) {
-        return Ok(());
-    }
-    Err(Failure::new(Exit::Conflict, "too-old", format!("the node at {} is too old for {feature}", control.target))
-        .next("choose an upgraded node with --node"))
 }
 
 #[derive(serde::Serialize)]
@@ -163,7 +147,7 @@ fn with_margin(Amount { micros, currency }: Amount, basis_points: u32) -> Amount
 fn cost(policy: &Policy, plan: &Shown, quote: Option<[Amount; 2]>, margin: u32) -> String {
     let Some([least, most]) = quote else {
         // An older node does not name the currency.
-        let amount = Amount::monthly(plan.price_per_hour_micro, super::offer::set::euro()).decimal(2);
+        let amount = Amount::monthly(plan.price_per_hour_micro, crate::quantity::euro()).decimal(2);
         return format!("{amount} per month, in the currency of the offers");
     };
     let limit = if policy.max_price.map(Amount::from) == Some(most) { " (limited by max_price)" } else { "" };

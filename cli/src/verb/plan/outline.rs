@@ -2,23 +2,24 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, path::Path};
 
-use bocage_node::control::rollout::Contents;
+use bocage_api::rollout::Contents;
+use bocage_client::{
+    buckets::attach,
+    control::Control,
+    difference::{self, Difference},
+    failure::Failure,
+    group::Group,
+    project::{Project, existing::Existing, split::Split},
+    regroup::arrange::arrange,
+    secrets,
+    tenant::Tenant,
+};
 use bocage_protocol::{cell::Release, manifest::Manifest, network::Network, placement::Policy};
 use bocage_workload::{MountSource, Service};
 use serde::Serialize;
 
 use super::Plan;
-use crate::{
-    control::Control,
-    difference::{self, Difference},
-    existing::Existing,
-    failure::Failure,
-    group::{Group, arrange::arrange},
-    project::{Project, split::Split},
-    say,
-    tenant::Tenant,
-    verb::{bucket::attach, secrets},
-};
+use crate::say;
 
 #[derive(Serialize)]
 pub(super) struct Outline {
@@ -105,7 +106,7 @@ impl Plan {
         }
         bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
         let mut outline = Outline::of(&manifest.policy, &contents, workload.is_some());
-        outline.addresses = crate::addresses::planned(&Network::of(&manifest.env));
+        outline.addresses = bocage_client::addresses::planned(&Network::of(&manifest.env));
         if let Some(existing @ Existing { release: Some(old), .. }) = existing {
             let Manifest { app, env, policy, domains, .. } = manifest.clone();
             let (workload, policy) =

@@ -2,12 +2,13 @@
 
 use std::fmt::Write as _;
 
-use bocage_node::control::api::Plan;
+use bocage_api::plan::Plan;
+use bocage_client::{control::Control, failure::Failure, project::split::Split};
 use bocage_protocol::{cell::billing::Amount, id::TenantId, network::Network};
 use serde::Serialize;
 
 use super::distances::{self, Distances};
-use crate::{control::Control, failure::Failure, project::split::Split, say};
+use crate::say;
 
 #[derive(Serialize)]
 pub(super) struct Tier {
@@ -41,7 +42,7 @@ pub(super) async fn plan(
         let named = |it: Failure| Failure { what: format!("{app}: {}", it.what), ..it };
         let (plan, distances) = distances::plan(control, tenant, &manifest).await.map_err(named)?;
         let policy = manifest.policy;
-        let ceiling = crate::ceiling::quote(control, &policy).await?.map(|it| it.per_hour);
+        let ceiling = bocage_client::ceiling::quote(control, &policy).await?.map(|it| it.per_hour);
         let quote = super::quote(control, &policy, &plan, ceiling).await;
         let (cost, services) = (super::cost(&policy, &plan, quote, margin), part.services.clone());
         tiers.push(Tier {

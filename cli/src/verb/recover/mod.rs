@@ -10,9 +10,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_node::control::{
-    copies::FullSurvey,
-    recover::{Recovered, Survey, Survivor},
+use bocage_api::{
+    recover::{FullSurvey, Recovered, Survey, Survivor},
+    words::Code,
+};
+use bocage_client::{
+    confirm::{self, Answer},
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    recovery,
+    tenant::Tenant,
 };
 use bocage_protocol::{
     cell::{Base, RECOVERY_VALID_MAX, Recovery, RecoveryPapers, data::VolumeRecovery},
@@ -24,14 +32,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use self::report::shown;
-use crate::{
-    confirm::{self, Answer},
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    recovery, say,
-    tenant::Tenant,
-};
+use crate::say::{self, Results as _};
 
 /// The wait for members to report that the volumes have no quorum.
 const REPORTS_MAX: Duration = Duration::from_secs(15);
@@ -206,10 +207,10 @@ async fn recover_volumes(
     let began = Instant::now();
     loop {
         match control.submit(cell, &tenant.command(Some(cell), recovery.action())).await {
-            Err(failure) if failure.code == "conflict" && began.elapsed() < REPORTS_MAX => {
+            Err(failure) if failure.code() == Code::Conflict && began.elapsed() < REPORTS_MAX => {
                 sleep(Duration::from_secs(1)).await;
             }
-            Err(failure) if failure.code == "invalid" => {
+            Err(failure) if failure.code() == Code::Invalid => {
                 let what = "some of the app's nodes are too old to recover its volumes";
                 return Err(Failure::new(Exit::Failed, "other-version", what).next("ask their operators to upgrade"));
             }
@@ -231,7 +232,7 @@ fn sign(tenant: &Tenant, survey: &Survey, from: &Survivor, fork: bool) -> Result
         term: from.term,
         index: from.index,
     };
-    let made = bocage_node::settings::wall();
+    let made = bocage_api::time::wall();
     let recovery = Recovery {
         mesh: survey.mesh.parse().map_err(|_| unread("invalid mesh ID"))?,
         cell: survey.cell.parse().map_err(|_| unread("invalid cell ID"))?,

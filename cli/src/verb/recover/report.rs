@@ -2,10 +2,11 @@
 
 use std::{fmt::Write as _, time::Duration};
 
-use bocage_node::control::{copies::FullSurvey, recover::Loss};
+use bocage_api::recover::{FullSurvey, Loss};
+use bocage_client::copies;
 use bocage_protocol::time::Timestamp;
 
-use crate::{copies, say};
+use crate::say;
 
 /// What is left, for people.
 pub(super) fn shown(FullSurvey { survey, copies, lost_volume_epoch, .. }: &FullSurvey) -> String {

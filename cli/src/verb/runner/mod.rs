@@ -9,6 +9,10 @@ use std::{
     process::ExitCode,
 };
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_container::{Config, Outbound};
 use bocage_node::hosting::runner;
 use clap::{Args, Subcommand};
@@ -16,11 +20,7 @@ use ipnet::IpNet;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::node::run::{LogFormat, log, runtime};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say;
 
 const DIRECTORY: &str = "/var/lib/bocage-runner";
 
@@ -102,13 +102,13 @@ impl Runner {
             return Ok(ExitCode::SUCCESS);
         }
         bocage_container::enter(&config).map_err(failed)?;
-        log(LogFormat::Pretty, at.globals.verbose);
+        log(LogFormat::Pretty, at.say.verbose);
         runtime()?.block_on(async {
             let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
             let stop = async {
                 tokio::select! { _ = terminate.recv() => {}, _ = tokio::signal::ctrl_c() => {} }
             };
-            let service = volumes::child(&config.dir, at.globals.verbose);
+            let service = volumes::child(&config.dir, at.say.verbose);
             runner::serve_isolated(config, service, self.linger, stop).await.map(|()| ExitCode::SUCCESS).map_err(failed)
         })
     }

@@ -2,19 +2,25 @@
 
 use std::{process::Command, time::Duration};
 
-use bocage_node::{control::drain::NewDrain, hoster::HostedApp};
+use bocage_api::words::AppKind;
+use bocage_client::{
+    confirm::{self, Answer},
+    control::Control,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    target::Target,
+};
+use bocage_node::{
+    control::{doctor::FullHealth, drain::NewDrain},
+    hoster::HostedApp,
+};
 use clap::{ArgGroup, Args};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::failed;
 use crate::{
-    confirm::{self, Answer},
-    control::Control,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-    target::Target,
+    say::{self, Results as _},
     verb::node::{Folder, drain::How, pause},
 };
 
@@ -52,7 +58,7 @@ pub(super) struct Restart {
 
 impl Restart {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        if at.globals.node_is_typed {
+        if at.node_is_typed {
             return Err(Failure::new(Exit::Usage, "runner", "only this machine's runner can be restarted")
                 .next("run the command on that node, without --node"));
         }
@@ -64,7 +70,9 @@ impl Restart {
         // Without that unit, the volume service is a part or a child of the runner.
         let is_apart = systemctl(&["is-active", VOLUMES_UNIT]).is_ok();
         let pauses = self.volumes || !is_apart;
-        apps.retain(|app| app.kind == "container" && (!app.instances.is_empty() || (pauses && has_volume(app))));
+        apps.retain(|app| {
+            AppKind::of(&app.kind) == AppKind::Container && (!app.instances.is_empty() || (pauses && has_volume(app)))
+        });
         if self.dry_run {
             at.say.result(&json!({ "apps": apps, "restarted": false }), |_| effects(&apps));
             return Ok(());
@@ -100,7 +108,7 @@ impl Restart {
 async fn restart(control: &Control, with_volumes: bool) -> Result<(), Failure> {
     systemctl(if with_volumes { &["restart", UNIT, VOLUMES_UNIT] } else { &["restart", UNIT] })?;
     let returned = async {
-        while control.doctor().await?.health.runner.as_deref() == Some("unavailable") {
+        while control.get::<FullHealth>("/v1/doctor").await?.health.runner.as_deref() == Some("unavailable") {
             sleep(Duration::from_millis(500)).await;
         }
         Ok(())

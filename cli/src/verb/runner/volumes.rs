@@ -7,16 +7,13 @@ use std::{
     process::{Command, ExitCode},
 };
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_volume::Sandbox;
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{DIRECTORY, failed};
-use crate::{
-    failure::Failure,
-    invocation::Invocation,
-    verb::node::run::{LogFormat, log, runtime},
-};
+use crate::verb::node::run::{LogFormat, log, runtime};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Start it before the runner, as the same user. It gives up root, capabilities and the network.")]
@@ -39,7 +36,7 @@ pub(super) fn child(dir: &Path, verbose: u8) -> Command {
 
 impl Volumes {
     pub(super) fn run(self, at: &Invocation) -> Result<ExitCode, Failure> {
-        log(LogFormat::Pretty, at.globals.verbose);
+        log(LogFormat::Pretty, at.say.verbose);
         // The service manager's socket is out of reach afterwards.
         let sandbox = Sandbox::enter(&self.dir, || drop(sd_notify::notify(&[sd_notify::NotifyState::Ready])));
         let sandbox = sandbox.map_err(failed)?;

@@ -6,16 +6,17 @@ use std::{
     path::PathBuf,
 };
 
-use clap::Args;
-
-use super::Updated;
-use crate::{
+use bocage_api::words::Code;
+use bocage_client::{
     dotenv,
     failure::{Exit, Failure},
-    group,
     invocation::Invocation,
-    say,
+    regroup,
+    secrets::Updated,
 };
+use clap::Args;
+
+use crate::say::{self, Results as _};
 
 /// The largest `.env` file, including comments.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -40,15 +41,15 @@ pub(crate) struct Import {
 impl Import {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let imported = self.read()?;
-        let owned = group::secrets::holder(at, &self.app).await?;
+        let owned = regroup::secrets::holder(at, &self.app).await?;
         let mut dropped = Vec::new();
-        let Updated { applied, holders, .. } = group::secrets::change(&owned, |before| {
+        let Updated { applied, holders, .. } = regroup::secrets::change(&owned, |before| {
             let mut values = if self.anew {
-                dropped = super::discard(&owned.tenant, &self.app, before)?;
+                dropped = bocage_client::secrets::discard(&owned.tenant, &self.app, before)?;
                 dropped.retain(|name| !imported.contains_key(name));
-                super::Values::new()
+                bocage_client::secrets::Values::new()
             } else {
-                super::decrypt(&owned.tenant, &self.app, before)?
+                bocage_client::secrets::decrypt(&owned.tenant, &self.app, before)?
             };
             values.extend(imported.iter().map(|(name, value)| (name.clone(), value.clone().into_bytes())));
             Ok(values)
@@ -74,7 +75,7 @@ impl Import {
         };
         if let Err(error) = read {
             let exit = if error.kind() == io::ErrorKind::NotFound { Exit::NotFound } else { Exit::Failed };
-            return Err(Failure::new(exit, "unreadable", format!("cannot read {source}: {error}")).next(usage));
+            return Err(Failure::new(exit, Code::Unreadable, format!("cannot read {source}: {error}")).next(usage));
         }
         if bytes.len() as u64 > FILE_BYTES_MAX {
             let what = format!("{source} is larger than {}", say::in_bytes(FILE_BYTES_MAX));

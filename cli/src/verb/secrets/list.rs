@@ -1,7 +1,8 @@
 //! `bocage secrets list`: names, never values.
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 
-use crate::{failure::Failure, invocation::Invocation, say};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {

@@ -5,28 +5,18 @@ use std::{
     io::{BufRead as _, IsTerminal as _, Read as _},
 };
 
-use bocage_node::{control::api::Sealed, sealing};
-use bocage_protocol::{
-    cell::{Secrets, TenantAction, rollout::Intent},
-    codec,
-    id::{CellId, NodeId},
-    identity::PublicKey,
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    regroup,
+    secrets::{Updated, encryption::SECRET_BYTES_MAX},
 };
 use clap::Args;
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
-use super::Updated;
 use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    group,
-    invocation::Invocation,
-    say,
-    tenant::Tenant,
+    say::{self, Results as _},
+    terminal::Unseen,
 };
-
-/// All secrets of an app have at most so many bytes.
-const SECRET_BYTES_MAX: u64 = 64 << 10;
 
 #[derive(Debug, Args)]
 pub(crate) struct Set {
@@ -45,19 +35,19 @@ impl Set {
             return Err(Failure::new(Exit::Usage, "name", format!("invalid secret name {:?}", self.name))
                 .next("use an environment variable name, such as API_TOKEN"));
         }
-        let owned = group::secrets::holder(at, &self.app).await?;
+        let owned = regroup::secrets::holder(at, &self.app).await?;
         let value = value(&self.name)?;
         if let Some(reason) = why_binary(&value) {
             self.allow_binary(&owned.control.app_status(owned.cell).await?.kind, reason)?;
         }
         let mut dropped = Vec::new();
-        let Updated { applied, holders, .. } = group::secrets::change(&owned, |before| {
+        let Updated { applied, holders, .. } = regroup::secrets::change(&owned, |before| {
             let mut values = if self.anew {
-                dropped = super::discard(&owned.tenant, &self.app, before)?;
+                dropped = bocage_client::secrets::discard(&owned.tenant, &self.app, before)?;
                 dropped.retain(|name| *name != self.name);
-                super::Values::new()
+                bocage_client::secrets::Values::new()
             } else {
-                super::decrypt(&owned.tenant, &self.app, before)?
+                bocage_client::secrets::decrypt(&owned.tenant, &self.app, before)?
             };
             values.insert(self.name.clone(), value.clone());
             Ok(values)
@@ -83,60 +73,6 @@ impl Set {
         say::warning(format!("{what}: {app} must mount it, with [container.secret_files] or a compose file's secrets"));
         Ok(())
     }
-}
-
-/// An app's secrets as they are now, and who holds them.
-pub(crate) async fn sealed(control: &Control, cell: CellId) -> Result<Sealed, Failure> {
-    control.get(&format!("/v1/cells/{cell}/secrets")).await
-}
-
-/// Replaces the secrets in `sealed` with these, under a new data key for the app's present nodes.
-pub(crate) async fn seal(
-    control: &Control,
-    tenant: &Tenant,
-    cell: CellId,
-    sealed: &Sealed,
-    values: &[(String, Vec<u8>)],
-    intent: Intent,
-) -> Result<Updated, Failure> {
-    let secrets = encrypt(tenant, sealed, values)?;
-    let generation = secrets.key_generation;
-    let applied = control.submit(cell, &tenant.change(Some(cell), TenantAction::Secrets(secrets), intent)).await?;
-    Ok(Updated { applied, holders: holders(sealed).len(), generation })
-}
-
-pub(crate) fn encrypt(tenant: &Tenant, sealed: &Sealed, values: &[(String, Vec<u8>)]) -> Result<Secrets, Failure> {
-    let holders = holders(sealed);
-    if holders.is_empty() {
-        let what = "this node has no encryption key for any of the app's nodes yet";
-        return Err(Failure::new(Exit::Failed, "no-holders", what).next("retry in a few seconds"));
-    }
-    let generation = before(sealed)?.key_generation + 1;
-    let secrets = sealing::seal_all(generation, &tenant.key.keys, &holders, values);
-    let size: usize = secrets.values.iter().map(|(name, value)| name.len() + value.len()).sum();
-    if size as u64 > SECRET_BYTES_MAX {
-        let what = format!("the app's secrets would take {size} bytes encrypted, but the limit is {SECRET_BYTES_MAX}");
-        return Err(Failure::new(Exit::Usage, "too-large", what)
-            .next("shorten the values, or delete unused secrets: bocage secrets unset APP NAME"));
-    }
-    Ok(secrets)
-}
-
-pub(crate) fn before(sealed: &Sealed) -> Result<Secrets, Failure> {
-    let unreadable =
-        |why: String| Failure::new(Exit::Failed, "other-version", format!("cannot parse the node's response: {why}"));
-    let bytes =
-        data_encoding::BASE64.decode(sealed.secrets.as_bytes()).map_err(|error| unreadable(error.to_string()))?;
-    codec::decode("secrets", &bytes).map_err(|error| unreadable(error.to_string()))
-}
-
-/// Nodes with the keys that secrets are sealed to: `node:key`, both in the alphabet of ids.
-pub(crate) fn holders(sealed: &Sealed) -> Vec<(NodeId, PublicKey)> {
-    let holder = |text: &String| {
-        let (node, key) = text.split_once(':')?;
-        Some((node.parse().ok()?, PublicKey(key.parse::<NodeId>().ok()?.0)))
-    };
-    sealed.holders.iter().filter_map(holder).collect()
 }
 
 /// The value: a line typed unseen, or all of stdin. Text loses its last line end, and binary input is unchanged.
@@ -173,28 +109,6 @@ fn why_binary(value: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// While it lives, the terminal does not show what is typed.
-pub(crate) struct Unseen(Option<rustix::termios::Termios>);
-
-impl Unseen {
-    pub(crate) fn new() -> Self {
-        let before = tcgetattr(std::io::stdin()).ok();
-        if let Some(mut quiet) = before.clone() {
-            quiet.local_modes.remove(LocalModes::ECHO);
-            let _ = tcsetattr(std::io::stdin(), OptionalActions::Now, &quiet);
-        }
-        Self(before)
-    }
-}
-
-impl Drop for Unseen {
-    fn drop(&mut self) {
-        if let Some(before) = &self.0 {
-            let _ = tcsetattr(std::io::stdin(), OptionalActions::Now, before);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -204,13 +118,5 @@ mod tests {
         assert_eq!(why_binary("é\t\x01\r\n".as_bytes()), None);
         assert_eq!(why_binary(b"\xff\n"), Some("is not valid UTF-8"));
         assert_eq!(why_binary(b"a\0b"), Some("contains a NUL character"));
-    }
-
-    #[test]
-    fn holders_without_a_known_key_are_left_out() {
-        let node = NodeId([1; 32]);
-        let key = NodeId([2; 32]);
-        let sealed = Sealed { secrets: String::new(), holders: vec![format!("{node}:{key}"), node.to_string()] };
-        assert_eq!(holders(&sealed), [(node, PublicKey([2; 32]))]);
     }
 }

@@ -1,12 +1,13 @@
 //! `bocage secrets unset`: deletes all of the named secrets, or none.
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    regroup,
+    secrets::Updated,
+};
 use clap::Args;
 
-use super::Updated;
-use crate::{
-    failure::{Exit, Failure},
-    group,
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 #[derive(Debug, Args)]
 pub(crate) struct Unset {
@@ -20,9 +21,9 @@ pub(crate) struct Unset {
 impl Unset {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let Self { app, names } = self;
-        let owned = group::secrets::holder(at, &app).await?;
-        let Updated { applied, .. } = group::secrets::change(&owned, |before| {
-            let mut values = super::decrypt(&owned.tenant, &app, before)?;
+        let owned = regroup::secrets::holder(at, &app).await?;
+        let Updated { applied, .. } = regroup::secrets::change(&owned, |before| {
+            let mut values = bocage_client::secrets::decrypt(&owned.tenant, &app, before)?;
             if let Some(missing) = names.iter().find(|name| !values.contains_key(*name)) {
                 let what = format!("{app} has no secret {missing:?}; nothing was deleted");
                 return Err(Failure::new(Exit::NotFound, "not-found", what)

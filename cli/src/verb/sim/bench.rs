@@ -1,10 +1,11 @@
 //! `bocage sim bench`: the engine alone.
 use std::{num::NonZero, process::ExitCode};
 
+use bocage_client::invocation::Invocation;
 use bocage_simulator::engine::{self, Engine};
 use clap::Args;
 
-use crate::invocation::Invocation;
+use crate::say::Results as _;
 
 /// Measures the single-core throughput of the event queue.
 #[derive(Debug, Args)]

@@ -1,13 +1,14 @@
 //! `bocage sim calibrate`: the figures that turn distance into delay, fitted to measured round trips.
 use std::{fmt::Write as _, path::PathBuf, process::ExitCode};
 
-use bocage_simulator::geo::fit::{Deviation, FitError, Fitted, Measured};
-use clap::Args;
-
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+use bocage_simulator::geo::fit::{Deviation, FitError, Fitted, Measured};
+use clap::Args;
+
+use crate::say::Results as _;
 
 /// Fits latency as a multiple of the fibre propagation delay plus a constant, by least absolute relative deviation.
 /// Jitter is fitted to the difference between mean and minimum round-trip times.

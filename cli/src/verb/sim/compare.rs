@@ -1,11 +1,12 @@
 //! `bocage sim compare`: two sets of runs, seed by seed.
 use std::{path::PathBuf, process::ExitCode};
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_simulator::results;
 use clap::Args;
 
 use super::unkept;
-use crate::{failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 /// Pairs runs by seed, since equal seeds inject the same faults. Reports the mean difference, its 95 % confidence
 /// interval (paired Student's t) and the effect size (Cohen's d of paired differences).

@@ -6,6 +6,10 @@ use std::{
     process::ExitCode,
 };
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_simulator::{
     Capsule, Scenario, Violation,
     hunt::{self, Hunted, Ran},
@@ -13,11 +17,7 @@ use bocage_simulator::{
 use clap::Args;
 
 use super::{bug, cores, seeds_from, sweep::progress, wrong};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say;
 
 /// Runs cells of five to nine nodes for ten simulated minutes each, with random faults and all checkers. Each failure
 /// is saved as a reproducer for `sim replay`, and its faults are minimised when the search ends.

@@ -1,10 +1,11 @@
 //! `bocage sim list`: the scenarios built into the binary.
 use std::process::ExitCode;
 
+use bocage_client::invocation::Invocation;
 use bocage_simulator::scenario::shipped::{self, Shipped};
 use serde::Serialize;
 
-use crate::{invocation::Invocation, say};
+use crate::say::{self, Results as _};
 
 /// The table shortens descriptions to this many bytes.
 const STORY_WIDTH: usize = 80;

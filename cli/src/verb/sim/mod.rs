@@ -16,14 +16,13 @@ mod schema;
 
 use std::{num::NonZero, ops::Range, path::Path, process::ExitCode, thread};
 
-use bocage_simulator::{Bug, Ended, Experiment, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
-use clap::Subcommand;
-
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     invocation::Invocation,
     mistake::{Location, Mistake},
 };
+use bocage_simulator::{Bug, Ended, Experiment, ScenarioError, results::ResultsError, scenario::SEEDS_MAX};
+use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Sim {

@@ -6,13 +6,14 @@ use std::{
     process::ExitCode,
 };
 
-use bocage_simulator::scenario::shipped;
-use clap::Args;
-
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+use bocage_simulator::scenario::shipped;
+use clap::Args;
+
+use crate::say::Results as _;
 
 /// Data files that the scenario needs are written next to it. No file is overwritten.
 #[derive(Debug, Args)]

@@ -1,15 +1,15 @@
 //! `bocage sim replay`: a capsule or any run, played back and looked into.
 use std::{path::PathBuf, process::ExitCode};
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_simulator::{Capsule, Replayed, Scenario, ScenarioError, View};
 use clap::Args;
 
 use super::wrong;
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-};
+use crate::say;
 
 /// Replays a run up to its violation or a given time, then shows the causal chain and one node's state. Select the node
 /// by number with --node; the default is the node involved in the violation. With --seed, replays any run of a

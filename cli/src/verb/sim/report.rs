@@ -1,11 +1,12 @@
 //! `bocage sim report`: results as one page.
 use std::{path::PathBuf, process::ExitCode};
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Args;
 use serde::Serialize;
 
 use super::unkept;
-use crate::{failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 /// Writes a self-contained HTML file. Each chart's data and Vega-Lite specification go in figures/ next to it.
 #[derive(Debug, Args)]

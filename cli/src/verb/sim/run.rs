@@ -1,13 +1,14 @@
 //! `bocage sim run`: one scenario as it stands, with one seed or with many.
 use std::{num::NonZero, path::PathBuf, process::ExitCode, time::Duration};
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_protocol::node::Node;
 use bocage_simulator::{Options, Spectator, results, run_before};
 use clap::Args;
 use indicatif::ProgressBar;
 
 use super::{cores, load, seeds_from, sweep::progress, unkept};
-use crate::{failure::Failure, invocation::Invocation, say};
+use crate::say;
 
 /// Runs are deterministic: the same scenario and seed produce the same events and trace hash.
 #[derive(Debug, Args)]

@@ -1,12 +1,13 @@
 //! `bocage sim sweep`: every variant of a scenario's grid with every seed, into a folder.
 use std::{num::NonZero, path::PathBuf, process::ExitCode, time::Duration};
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use bocage_simulator::results;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::{cores, load, seeds_from, unkept, wrong};
-use crate::{failure::Failure, invocation::Invocation};
+use crate::say::Results as _;
 
 /// Each run is saved atomically. To resume an interrupted sweep, repeat the command.
 #[derive(Debug, Args)]

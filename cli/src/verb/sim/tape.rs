@@ -1,13 +1,14 @@
 //! `bocage sim tape`: what a real node did, done again.
 use std::{path::PathBuf, process::ExitCode};
 
-use bocage_simulator::tape::{Difference, STEPS_SHOWN_MAX, TapeFault, Unplayed, play};
-use clap::Args;
-
-use crate::{
+use bocage_client::{
     failure::{Exit, Failure},
     invocation::Invocation,
 };
+use bocage_simulator::tape::{Difference, STEPS_SHOWN_MAX, TapeFault, Unplayed, play};
+use clap::Args;
+
+use crate::say::Results as _;
 
 /// Feeds the inputs recorded by `bocage node run --tape` to a fresh node and compares each output with the recording.
 /// If the recorded process was killed, replay ends at the last complete step.

@@ -2,28 +2,27 @@
 
 use std::time::Duration;
 
-use bocage_billing::text::percent;
-use bocage_node::{
-    contracts::IssuedInvite,
-    public::invites::{Access, from_text, to_text},
-    settings::wall,
+use bocage_api::{
+    access::{Access, from_text, to_text},
+    time::wall,
 };
+use bocage_billing::text::percent;
+use bocage_client::{
+    control::{self, Control, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    logins::INVITE_PREFIX,
+    old_nodes::explain_old_node,
+    whose::{Whose, is_id},
+};
+use bocage_node::contracts::IssuedInvite;
 use bocage_protocol::{codec, quantity};
 use bytes::Bytes;
 use clap::Subcommand;
 use http::Method;
 use serde_json::json;
 
-use crate::{
-    authority::explain_old_node,
-    control::{self, Control, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    logins::INVITE_PREFIX,
-    roll::is_id,
-    say,
-    verb::offer::Whose,
-};
+use crate::say::{self, Results as _};
 
 const PATH: &str = "/v1/invites";
 

@@ -1,11 +1,13 @@
 //! `bocage tenant list`: the contracts of a billing hoster.
 
-use bocage_node::{contracts::Contract, settings::wall};
+use bocage_api::time::wall;
+use bocage_client::{
+    control::Control, failure::Failure, invocation::Invocation, old_nodes::explain_old_node, whose::Whose,
+};
+use bocage_node::contracts::Contract;
 use clap::Args;
 
-use crate::{
-    authority::explain_old_node, control::Control, failure::Failure, invocation::Invocation, say, verb::offer::Whose,
-};
+use crate::say::{self, Results as _};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {

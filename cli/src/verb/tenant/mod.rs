@@ -6,10 +6,10 @@ mod orders;
 
 use std::process::ExitCode;
 
+use bocage_client::{failure::Failure, invocation::Invocation};
 use clap::Subcommand;
 
 use super::node::tenants::Tenants;
-use crate::{failure::Failure, invocation::Invocation};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Tenant {

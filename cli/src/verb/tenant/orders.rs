@@ -1,18 +1,23 @@
 //! A billing hoster's orders: `bocage tenant suspend`, `resume`, `terminate`, `hold`, `release` and `end-trial`.
 
-use bocage_node::{billing::Suspended, contracts::Order};
+use bocage_api::billing::Suspended;
+use bocage_client::{
+    billing::books::Books,
+    control::{self, Control, Repeat},
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    old_nodes::explain_old_node,
+    whose::Whose,
+};
+use bocage_node::contracts::Order;
 use bocage_protocol::id::TenantId;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::list::contracts;
 use crate::{
-    authority::explain_old_node,
-    control::{self, Control, Repeat},
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
-    verb::{billing::books::Books, offer::Whose, whois},
+    say::{self, Results as _},
+    verb::whois,
 };
 
 #[derive(Debug, Subcommand)]
@@ -116,7 +121,7 @@ async fn find_tenant(control: &Control, typed: &str) -> Result<TenantId, Failure
     if let Ok(tenant) = typed.trim().parse() {
         return Ok(tenant);
     }
-    let month = bocage_protocol::cell::billing::Month::of(bocage_node::settings::wall());
+    let month = bocage_protocol::cell::billing::Month::of(bocage_api::time::wall());
     let books = Books::of_operator(control.clone(), Some(month)).await?;
     let invited = contracts(control).await.unwrap_or_default().into_iter().map(|it| it.tenant_id);
     books.tenant(Some(typed), books.statements().map(|it| it.tenant).chain(invited).collect()).await

@@ -1,34 +1,30 @@
 //! `bocage volumes`: an app's replicated directories and their snapshots.
 
-mod choice;
 mod restore;
-mod download;
-mod replica;
 mod trash;
 
-use std::{
-    fmt::Write as _,
-    fs::File,
-    path::{Path, PathBuf},
-};
+use std::{fmt::Write as _, fs::File, path::PathBuf};
 
-use bocage_node::control::volumes::{self as api, VolumeAction};
+use bocage_api::{volumes::VolumeAction, words::CopyState};
+use bocage_client::{
+    confirm::{self, Answer},
+    control::Control,
+    copies,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    volumes::{choice::Wanted, download, replica::Replica},
+};
 use bocage_protocol::id::CellId;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::logs::Since;
 use crate::{
-    confirm::{self, Answer},
-    control::Control,
-    copies,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    quantity, say,
+    quantity,
+    say::{self, Results as _},
+    terminal,
 };
 
-pub(crate) use choice::{Wanted, choose};
-pub(crate) use replica::Replica;
 pub(crate) use restore::{past, replaced};
 
 #[derive(Debug, Subcommand)]
@@ -166,12 +162,12 @@ impl Volumes {
             _ => Wanted::Current,
         };
         let replica = Replica::find(&control, control.cell_of(tenant.id(), app).await?, wanted).await?;
-        let replaced = |before: api::Snapshot| {
+        let replaced = |before: bocage_api::volumes::Snapshot| {
             at.say.done(&json!({ "previous": before }), replaced(app, &before));
         };
         match &self {
             Self::List { .. } => {
-                replica.list().await;
+                trash::list(&replica).await;
                 replica.warn_of_unmounted(app);
             }
             Self::Extend { volume, size: quantity::Bytes(size), .. } => {
@@ -198,8 +194,8 @@ impl Volumes {
                     )
                     .next("pack its contents first: tar -cf data.tar -C DIRECTORY ."));
                 }
-                let source = File::open(if file == "-" { Path::new("/dev/stdin") } else { file })
-                    .map_err(|error| Failure::io(file.display(), &error))?;
+                let source = if file == "-" { terminal::standard_input() } else { File::open(file) };
+                let source = source.map_err(|error| Failure::io(file.display(), &error))?;
                 of.confirm(&format!("replaces everything in volume {volume} of {app}"))?;
                 replaced(replica.import(volume, tokio::fs::File::from(source)).await?);
             }
@@ -218,8 +214,10 @@ impl Volumes {
                 }
                 replaced(before);
             }
-            Self::Rm { of, volume: Some(volume), purge: true, .. } => replica.purge(&tenant, of, volume).await?,
-            Self::Rm { of, volume: Some(volume), .. } => replica.delete(&tenant, of, volume).await?,
+            Self::Rm { of, volume: Some(volume), purge: true, .. } => {
+                trash::purge(&replica, &tenant, of, volume).await?
+            }
+            Self::Rm { of, volume: Some(volume), .. } => trash::delete(&replica, &tenant, of, volume).await?,
             Self::Rm { of, snapshot, .. } => {
                 let snapshot = snapshot.expect("a volume or a snapshot is required");
                 of.confirm(&format!("deletes snapshot {snapshot} of {app}"))?;
@@ -231,7 +229,9 @@ impl Volumes {
     }
 }
 
-fn shown(api::FullVolumes { seen: state, copies, history, retained, .. }: &api::FullVolumes) -> String {
+fn shown(
+    bocage_api::volumes::FullVolumes { seen: state, copies, history, retained, .. }: &bocage_api::volumes::FullVolumes,
+) -> String {
     let volumes =
         state.volumes.iter().map(|it| [it.name.clone(), say::in_bytes(it.size_bytes), say::in_bytes(it.used_bytes)]);
     let replicas = state.replicas.iter().map(|it| {
@@ -239,7 +239,7 @@ fn shown(api::FullVolumes { seen: state, copies, history, retained, .. }: &api::
         let reported = copies::state(copies, &it.node_id);
         let state = match copy.zip(reported.as_deref()) {
             _ if it.current => "up to date",
-            Some((copy, reported)) if copy.state != "current" => reported,
+            Some((copy, reported)) if copy.state() != CopyState::Current => reported,
             _ if state.snapshots.is_empty() => "behind or unreachable",
             _ => "copying snapshots, behind or unreachable",
         };
@@ -276,16 +276,5 @@ pub(super) async fn warn_of_unmounted(control: &Control, cell: CellId, app: &str
         && let Ok(replica) = Replica::find(control, cell, Wanted::Current).await
     {
         replica.warn_of_unmounted(app);
-    }
-}
-
-impl Replica<'_> {
-    fn warn_of_unmounted(&self, app: &str) {
-        for volume in self.state.seen.volumes.iter().filter(|volume| !volume.mounted) {
-            say::warning(format!(
-                "this release of {app} does not mount volume {}, so it neither sees nor updates that data",
-                volume.name
-            ));
-        }
     }
 }

@@ -1,18 +1,22 @@
 //! `bocage volumes restore`.
 
-use bocage_node::{
-    control::volumes::{Snapshot, VolumeAction},
-    settings::wall,
+use bocage_api::{
+    time::wall,
+    volumes::{Snapshot, VolumeAction},
+};
+use bocage_client::{
+    authority::Owned,
+    failure::{Exit, Failure},
+    invocation::Invocation,
+    restore,
+    volumes::{choice::Wanted, replica::Replica},
 };
 use clap::Args;
 use serde_json::json;
 
-use super::{Confirmed, Replica, Wanted};
+use super::Confirmed;
 use crate::{
-    authority::Owned,
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    restore, say,
+    say::{self, Results as _},
     verb::logs::Since,
 };
 

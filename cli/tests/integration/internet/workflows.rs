@@ -21,20 +21,23 @@ fn the_documented_workflows_deploy_with_a_token() {
     }
     let (deployed, token) = (laptop.ask("deploy"), laptop.ask("tokens create shop"));
     // The binary itself would take long to copy and hash.
-    let url = format!("file://{}", job.has("download", "#!/bin/sh\nexec bocage \"$@\"").display());
-    let checksum = job.sh("sha256sum download");
+    job.has("client", "#!/bin/sh\nexec bocage \"$@\"");
+    job.sh("openssl ecparam -genkey -name prime256v1 -out key.pem");
+    job.sh("$ROOT/scripts/release --key key.pem --client client --no-package release");
+    let url = format!("file://{}", job.path("release").display());
+    let checksum = job.sh("sha256sum release/install.sh");
 
     let manual = fs::read_to_string(root().join("docs/apps/ci.md")).unwrap();
     for forge in ["GitHub", "GitLab", "Forgejo"] {
         let workflow = manual.split_once(&format!("## {forge}")).unwrap().1.split("```").nth(1).unwrap();
         let (settings, script) = workflow.split_once(" |\n").unwrap();
         let run = |checksum: &str| {
-            let all = [("BOCAGE_TOKEN", text(&token["token"])), ("CLI_URL", &url), ("CLI_SHA256", checksum)];
+            let all = [("BOCAGE_TOKEN", text(&token["token"])), ("RELEASE_URL", &url), ("SCRIPT_SHA256", checksum)];
             let passed = all.into_iter().filter(|it| forge == "GitLab" || settings.contains(&format!(" {}: $", it.0)));
             said(job.shell(script).envs(passed).env("TMPDIR", job.path("")).output().unwrap())
         };
         job.has("dist/index.html", forge);
-        assert_eq!(run(&"0".repeat(64)).code, 1, "another binary does not run");
+        assert_eq!(run(&"0".repeat(64)).code, 1, "another script does not run");
         let done = run(&checksum[..64]);
         assert_eq!(done.code, 0, "{}", done.err);
         eventually(forge, || through(&demo.nodes()[0], text(&deployed["host"]), "GET", "/").as_deref() == Some(forge));

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -36,7 +35,7 @@ impl Layout {
     pub(super) fn create(&self) -> Result<()> {
         let created = self.0.ancestors().take_while(|dir| !dir.exists()).count();
         for dir in [self.packs(), self.manifests(false), self.manifests(true)] {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(Error::io("create", &dir))?;
+            bocage_system::create_private_directory(&dir).map_err(Error::io("create", &dir))?;
         }
         let format = self.0.join("format");
         if !format.exists() {
@@ -78,8 +77,7 @@ impl Layout {
 
     /// Unlimited if the file system does not report its size.
     pub(super) fn free_bytes(&self) -> u64 {
-        let status = rustix::fs::statvfs(&self.0).ok().filter(|status| status.f_blocks > 0);
-        status.map_or(u64::MAX, |status| status.f_bavail.saturating_mul(status.f_frsize))
+        bocage_system::free_bytes(&self.0).unwrap_or(u64::MAX)
     }
 }
 
@@ -112,7 +110,7 @@ pub(super) fn write(path: &Path, fill: impl FnOnce(&mut dyn Write) -> io::Result
 }
 
 pub(super) fn sync(path: &Path) -> Result<()> {
-    fs::File::open(path).and_then(|file| file.sync_all()).map_err(Error::io("sync", path))
+    bocage_system::sync(path).map_err(Error::io("sync", path))
 }
 
 pub(super) fn remove(path: &Path) -> Result<()> {
@@ -132,5 +130,5 @@ pub(super) fn read_or_empty(path: &Path) -> Result<Vec<u8>> {
 
 /// Tells lost data from temporary failures, such as running out of file descriptors.
 pub(super) fn is_loss(cause: &io::Error) -> bool {
-    cause.kind() == io::ErrorKind::NotFound || rustix::io::Errno::from_io_error(cause) == Some(rustix::io::Errno::IO)
+    cause.kind() == io::ErrorKind::NotFound || bocage_system::is_device_error(cause)
 }

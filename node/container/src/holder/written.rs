@@ -1,14 +1,17 @@
 //! Finds the services that have written much outside volumes, where it will be lost.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::process::Stdio;
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    process::Stdio,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
+
+use bocage_formats::fill;
 
 use super::{Plan, filesystem};
-use crate::ScratchUse;
-use crate::host::child;
+use crate::{ScratchUse, host::child};
 
 /// A little less than an empty Postgres database.
 const NOTABLE_BYTES: u64 = 32 << 20;
@@ -41,7 +44,7 @@ fn of_service(plan: &Plan, service: usize) -> Option<ScratchUse> {
     });
     let (bytes, _) = sizes.next_back().filter(|it| it.0 >= NOTABLE_BYTES)?;
     let directory = sizes.find(|it| it.0 >= bytes / 10 * 9).and_then(|it| in_container(plan, service, it.1));
-    Some(ScratchUse { bytes, directory })
+    Some(fill!(ScratchUse { bytes, directory }))
 }
 
 /// Within a mount, its target is what should become a volume.

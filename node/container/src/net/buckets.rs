@@ -1,18 +1,20 @@
 //! Hands a pod's connections to its attached bucket over to the daemon. The runner itself connects to nothing.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::fd::OwnedFd;
-use std::time::Duration;
+use std::{
+    net::{Ipv4Addr, SocketAddrV4},
+    os::fd::OwnedFd,
+    time::Duration,
+};
 
-use tokio::net::TcpStream;
-use tokio::sync::{Mutex, mpsc};
+use tokio::{
+    net::TcpStream,
+    sync::{Mutex, mpsc},
+};
 
-use crate::Result;
-use crate::api::Context;
-use crate::pod::Sandbox;
+use crate::{Result, api::Context, pod::Sandbox};
 
-/// The name under which an app reaches its bucket. Names below it work too.
-pub const BUCKET_HOST: &str = "s3.bocage.internal";
+pub use bocage_formats::bucket::BUCKET_HOST;
+
 /// Outside the pod's subnet, so that connections to it are redirected like outbound ones.
 pub(super) const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 90, 0, 1), 80);
 /// A connection to a bucket waits this long for a daemon that is restarting.

@@ -11,9 +11,9 @@
 use std::{
     ffi::OsStr,
     fs, io,
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::{Mutex, OnceLock, PoisonError},
+    time::SystemTime,
 };
 
 use serde::Deserialize;
@@ -33,7 +33,7 @@ struct Fault {
 }
 
 /// How a file looked when it was read last: inode, length, and when it was written.
-type Look = (u64, u64, i64, i64);
+type Look = (u64, u64, Option<SystemTime>);
 
 #[derive(Debug)]
 struct FaultFile {
@@ -64,6 +64,16 @@ pub fn begin(node: &Path) -> io::Result<()> {
     Ok(())
 }
 
+#[cfg(unix)]
+fn inode(file: &fs::Metadata) -> u64 {
+    std::os::unix::fs::MetadataExt::ino(file)
+}
+
+#[cfg(not(unix))]
+fn inode(_: &fs::Metadata) -> u64 {
+    0
+}
+
 impl FaultFile {
     fn open(node: &Path, name: &OsStr) -> io::Result<Self> {
         let mut this = Self { path: node.join(name), looked: None, now: Fault::default() };
@@ -88,7 +98,7 @@ impl FaultFile {
             }
             Err(error) => return Err(error),
         };
-        let look = Some((found.ino(), found.len(), found.mtime(), found.mtime_nsec()));
+        let look = Some((inode(&found), found.len(), found.modified().ok()));
         if look == self.looked {
             return Ok(());
         }

@@ -101,13 +101,17 @@ async fn apply(customers: Shared, headers: HeaderMap, Form(mut form): Form<Appli
 
 async fn review(customers: Shared, link: Link) -> Page {
     let (config, (_, customer)) = (customers.signup_config().await?, customers.follow(link).await?);
-    Ok(if is_applying(&customer) { Application::of(customer.details).page(&config, true) } else { outcome(&customer) })
+    Ok(if is_applying(&customer) {
+        Application::of(customer.details).page(&config, true)
+    } else {
+        outcome(&customer, &config)
+    })
 }
 
 async fn confirm(customers: Shared, link: Link, Form(mut form): Form<Application>) -> Page {
     let (config, (mut slot, mut customer)) = (customers.signup_config().await?, customers.follow(link).await?);
     if !is_applying(&customer) {
-        return Ok(outcome(&customer));
+        return Ok(outcome(&customer, &config));
     }
     form.details.email.clone_from(&customer.details.email);
     if !form.validate() {
@@ -122,16 +126,16 @@ async fn confirm(customers: Shared, link: Link, Form(mut form): Form<Application
         customer.outbox.post(&config, wording::application(&customer), now);
     }
     slot.save(&customer).await?;
-    Ok(outcome(&customer))
+    Ok(outcome(&customer, &config))
 }
 
 fn is_applying(customer: &Customer) -> bool {
     matches!(customer.state, State::Unconfirmed | State::Expired)
 }
 
-fn outcome(customer: &Customer) -> Response {
+fn outcome(customer: &Customer, config: &Config) -> Response {
     match (&customer.invite, customer.state) {
-        (Some(invite), _) => pages::invite(&customer.details.name, invite),
+        (Some(invite), _) => pages::invite(&customer.details.name, invite, config.customers.install_command()),
         (None, State::Pending) => pages::PENDING.into_response(),
         (None, _) => pages::KNOWN.into_response(),
     }

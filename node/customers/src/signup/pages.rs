@@ -158,10 +158,12 @@ struct InvitePage<'a> {
     name: &'a str,
     invite: &'a str,
     expires: String,
+    install: Option<String>,
 }
 
-pub(super) fn invite(name: &str, invite: &Invite) -> Response {
-    let page = InvitePage { title: "Your invite", name, invite: &invite.text, expires: wording::time(invite.expires) };
+pub(super) fn invite(name: &str, invite: &Invite, install: Option<String>) -> Response {
+    let expires = wording::time(invite.expires);
+    let page = InvitePage { title: "Your invite", name, invite: &invite.text, expires, install };
     Html(page.to_string()).into_response()
 }
 

@@ -134,6 +134,19 @@ async fn a_corrected_address_gets_a_new_invite_and_the_old_one_is_withdrawn() {
 }
 
 #[tokio::test]
+async fn an_invite_comes_with_the_command_that_installs_the_client() {
+    let hoster = Hoster::new("releases = ' https://a.test/bocage/install.sh'").await;
+    hoster.api("PUT", "1", ada()).await;
+    let [mail] = &hoster.mails_after(MINUTE).await[..] else { panic!("expected one mail") };
+    assert!(mail.contains("curl -fsSL https://a.test/bocage/install.sh | sh -s -- https://a.test/bocage"), "{mail}");
+    for unfit in ["http://a.test", "https://a.test/$(id)", "https://a.test/?a&b", "a.test"] {
+        let error =
+            serde_json::from_value::<crate::settings::CustomerSettings>(json!({ "releases": unfit })).unwrap_err();
+        assert!(error.to_string().contains("HTTPS address"), "{unfit}");
+    }
+}
+
+#[tokio::test]
 async fn a_repeated_suspension_takes_a_new_reason_before_and_after_login() {
     let hoster = Hoster::with_tenant().await;
     hoster.api("PUT", "2", ada()).await;

@@ -42,8 +42,7 @@ pub use self::{form::peek_form, reply::error_response, signature::access_key_id}
 use self::{payload::Payload, request::Parsed};
 use crate::{Backend, Result, Rights, client::Client, error};
 
-/// Clients assume this region when none is set. Signatures for any other are accepted too.
-pub const REGION: &str = "us-east-1";
+pub use bocage_formats::bucket::REGION;
 
 pub type Body = http_body_util::combinators::UnsyncBoxBody<Bytes, s3s::StdError>;
 

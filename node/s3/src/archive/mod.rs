@@ -2,25 +2,22 @@
 
 mod export;
 mod import;
-pub(crate) mod missing;
 
 use std::{collections::BTreeMap, io};
 
+use bocage_formats::missing::{END, Missing, RECORD_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
-use self::missing::Missing;
-pub use self::{export::Export, import::import};
 use crate::{
     Error,
     checksum::Checksum,
     model::{Attributes, Document},
 };
 
+pub use self::{export::Export, import::import};
+
 /// For a bucket whose index has that format. Others are written as 1, which older nodes import.
 const FORMAT: u32 = 2;
-/// A JSON entry of a bucket's archive.
-const RECORD_BYTES_MAX: u64 = 1 << 20;
-const END: &str = "_end.json";
 
 /// The JSON entries of an archive.
 #[derive(Serialize, Deserialize)]

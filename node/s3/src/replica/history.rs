@@ -14,12 +14,12 @@ use std::{
 };
 
 use bocage_blob::{ChunkSet, Owner};
+use bocage_formats::fill;
 use bocage_task::blocking;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use minicbor::{Decode, Encode};
 use s3s::s3_error;
-use serde::{Deserialize, Serialize};
 
 use super::{Replica, locks::Locks};
 use crate::{
@@ -30,6 +30,8 @@ use crate::{
     model::{self, Bucket, Extent, Head, Object},
     wire,
 };
+
+pub use bocage_formats::bucket::Snapshot;
 
 /// The list is stored twice, because no peer could repair it.
 const FILES: [&str; 2] = ["history", "history.copy"];
@@ -43,19 +45,6 @@ const PAGE_BYTES_MIN: usize = 4 << 10;
 const SNAPSHOT_PAGE_BYTES_MAX: usize = 256 << 10;
 
 pub(super) type Page = Vec<(Row, Data)>;
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Snapshot {
-    /// From the hash of its index, so it is the same on replicas that saw the same state.
-    pub id: String,
-    pub time_ms: u64,
-    /// `None` until the replica has seen the bucket change.
-    pub expires_ms: Option<u64>,
-    /// Current versions, without delete markers.
-    pub objects: u64,
-    pub bytes: u64,
-}
 
 #[derive(Clone, Default, PartialEq, Encode, Decode)]
 pub(super) struct History {
@@ -188,12 +177,14 @@ impl Replica {
     /// Oldest first.
     pub async fn snapshots(&self) -> Vec<Snapshot> {
         let history = self.history.lock().await;
-        let shown = |it: &Kept| Snapshot {
-            id: it.id(),
-            time_ms: it.time_ms,
-            expires_ms: it.expires_ms(history.retention_ms),
-            objects: it.objects,
-            bytes: it.bytes,
+        let shown = |it: &Kept| {
+            fill!(Snapshot {
+                id: it.id(),
+                time_ms: it.time_ms,
+                expires_ms: it.expires_ms(history.retention_ms),
+                objects: it.objects,
+                bytes: it.bytes,
+            })
         };
         history.kept.iter().map(shown).collect()
     }

@@ -1,10 +1,11 @@
 use std::io::Cursor;
 
+use bocage_formats::missing::Scanner;
 use tokio::io::AsyncReadExt as _;
 
 use super::*;
 use crate::{
-    archive::{Export, import, missing::Scanner},
+    archive::{Export, import},
     internal::watch_for_missing,
 };
 

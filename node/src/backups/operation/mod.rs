@@ -29,9 +29,9 @@ use tokio::{
 use tokio_util::io::StreamReader;
 
 use self::permit::Permit;
-pub(crate) use self::source::PEER_PATH;
 use super::Backups;
 use crate::{apps::Executor, history::record_incident};
+pub(crate) use bocage_api::operations::PEER_PATH;
 
 const LOOK: Duration = Duration::from_secs(2);
 /// A rejection can be a race with the app's creation. From this attempt on it is taken as final.

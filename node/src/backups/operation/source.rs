@@ -27,8 +27,6 @@ use crate::{
     transport::{Purpose, with_credit},
 };
 
-/// Where a node serves an app's volumes or objects to the nodes that the tenant's signed request names.
-pub(crate) const PEER_PATH: &str = "/v1/cells/{cell}/copy";
 /// The header of a signed control request.
 const SIGNATURE: &str = "bocage-authorization";
 /// The limit of a request's body, in which a plan arrives.

@@ -13,8 +13,7 @@ use bocage_protocol::{
     refusal::Code,
 };
 use data_encoding::BASE64;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use serde::Deserialize;
 
 use crate::control::{
     api::Problem,
@@ -22,34 +21,13 @@ use crate::control::{
     routes::{COMMAND_MAX, Known, No, Said, Shared, ask, decode, no},
 };
 
-/// An attestor's latest statement on one topic. Times are in milliseconds since the Unix epoch.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Claim {
-    /// Unchanged by renewal and revocation.
-    pub id: String,
-    pub operator: String,
-    pub operator_id: String,
-    /// Null if it covers all of the operator's sites.
-    pub site: Option<String>,
-    /// `owner`, `owner-jurisdiction` or `certification`.
-    pub kind: String,
-    pub value: String,
-    /// Null if the charter does not name the attestor.
-    pub attestor: Option<String>,
-    pub attestor_id: String,
-    /// `valid`, `expired` or `revoked`.
-    pub state: String,
-    pub issued_ms: u64,
-    pub expires_ms: u64,
-    /// The CBOR of the unsigned `Attestation`, in base64.
-    pub document: String,
-}
+pub use bocage_api::claims::Claim;
 
 /// List the claims that this node knows, including lapsed ones.
 #[utoipa::path(get, path = "/v1/claims", responses((status = 200, body = Vec<Claim>)))]
 pub(super) async fn list_claims(State(control): State<Shared>) -> Said<Vec<Claim>> {
     let (view, roll) = (super::view(&control).await?, roll::shown(&control).await?);
-    let names = crate::shares::operator_names(&view, Some(&roll));
+    let names = bocage_api::shares::operator_names(&view, Some(&roll));
     let claims = view.claims.all().map(|Attested { attestor, attestation, validity }| {
         let (kind, value) = match &attestation.fact {
             Fact::Owner(name) => ("owner", name.clone()),

@@ -18,7 +18,7 @@ pub use self::{
     claims::Claim,
     whatif::{Availability, Fault, Forecast, Side},
 };
-pub use crate::shares::{CappedShare, Distribution, Measures, MeshNode, MeshStatus, Share};
+pub use bocage_api::shares::{CappedShare, Distribution, Measures, MeshNode, MeshStatus, Share};
 
 #[derive(utoipa::OpenApi)]
 #[openapi(paths(mesh_status, claims::list_claims, claims::publish_claim, whatif::forecast))]

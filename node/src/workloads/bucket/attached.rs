@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, net::Ipv4Addr, sync::Weak};
 
-use bocage_container::has_bucket;
+use bocage_container::{BUCKET_HOST, has_bucket};
 use bocage_edge::PeerStream;
 use bocage_protocol::id::TenantId;
 use bocage_s3::{error, error_response};
@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::DuplexStream;
 
-use super::{BUCKET_HOST, Buckets, routing};
+use super::{Buckets, routing};
 
 pub(super) struct ForComponents(pub(super) Weak<Buckets>);
 

@@ -78,7 +78,7 @@ impl Instance {
     /// New keys or a new release keep the running gateway, and so interrupt no upload.
     fn open(buckets: &Arc<Buckets>, app: &Arc<Description>, start: &Start) -> Result<Arc<Self>, Failed> {
         let secrets = open_secrets(start, &buckets.host.apps.keys)?;
-        let Keyring { keys, linked, rights } = Keyring::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
+        let Keyring { keys, linked, rights, .. } = Keyring::of(&secrets.into_iter().collect()).map_err(Failed::host)?;
         lock(&buckets.apps).entry(app.cell).or_insert_with(|| app.clone());
         let running = buckets.instance(app.cell).filter(|it| it.id == start.instance && !it.work.ended.is_cancelled());
         let (gateway, work) = if let Some(running) = running {

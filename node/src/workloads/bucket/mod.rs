@@ -10,7 +10,6 @@ mod cold;
 mod delegate;
 mod holding;
 mod instance;
-pub mod keys;
 mod peers;
 mod replicas;
 mod report;
@@ -24,7 +23,6 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bocage_container::BUCKET_HOST;
 use bocage_edge::{Entry, PeerClient};
 use bocage_protocol::{
     app::shards::ShardReporter,
@@ -52,12 +50,9 @@ pub(crate) use self::{
     routing::{endpoint_of, node_of_endpoint},
 };
 
-/// The app whose cell has a tenant's tenant-wide keys and the buckets they create. It is too short for a bucket's name.
-pub const POOL: &str = "s3";
-/// In the release's environment: the most bytes that the tenant wants stored.
-pub const SIZE_VARIABLE: &str = "SIZE_BYTES";
-/// What each replica reserves for the index and its log. The cell adds the objects' size.
-pub const INDEX_DISK_BYTES: u64 = 128 << 20;
+pub use bocage_api::buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE};
+
+pub use bocage_api::bucket_keys as keys;
 
 pub(crate) struct Buckets {
     host: Arc<Host>,

@@ -5,6 +5,7 @@ use std::{
     io::{self, Write as _},
 };
 
+use bocage_api::copies::DISK_FULL;
 use bocage_protocol::cell::{
     Description,
     data::{DataReport, DataState},
@@ -13,15 +14,10 @@ use bocage_task::blocking;
 
 use super::{Buckets, INDEX_DISK_BYTES};
 
-/// The problem of a copy whose disk refuses uploads. A whole copy stays current, so it is still a source for others.
-const DISK_FULL: &str = "its disk is full";
+pub(crate) use bocage_api::copies::refuses_uploads;
+
 /// A disk with less room is full. A refused upload leaves up to one batch of chunks unused.
 const ROOM_BYTES_MIN: u64 = 2 * bocage_blob::CHUNK_BYTES_MAX as u64;
-
-/// Whether a member's disk has no room for uploads, whatever the state of its copy.
-pub(crate) fn refuses_uploads(report: &DataReport) -> bool {
-    report.problem.as_deref() == Some(DISK_FULL)
-}
 
 /// A full disk needs twice the room, so that the garbage of refused uploads does not make the report flap.
 fn room_problem(room_bytes: u64, committed: Option<&DataReport>) -> Option<String> {

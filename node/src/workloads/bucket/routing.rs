@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use bocage_container::BUCKET_HOST;
 use bocage_edge::{BodyInterrupted, Directed, Storage};
 use bocage_protocol::{
     birth::host_of,
@@ -16,7 +17,7 @@ use bocage_task::lock;
 use futures::future::{BoxFuture, join_all};
 use http::{Request, Response, StatusCode};
 
-use super::{BUCKET_HOST, Buckets, POOL, cell::Cell, dedicated, delegate, keys::KeyId, peers};
+use super::{Buckets, POOL, cell::Cell, dedicated, delegate, keys::KeyId, peers};
 use crate::runtime::Body;
 
 const DEMO_ZONE: &str = "localhost";

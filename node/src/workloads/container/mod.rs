@@ -19,8 +19,6 @@ pub(crate) mod pod;
 mod volumes;
 pub mod runner;
 
-pub(crate) use self::volumes::report::RUNNER_SILENT;
-
 use std::{
     any::Any,
     collections::BTreeSet,
@@ -285,7 +283,7 @@ impl From<bocage_container::Error> for Failed {
             ErrorKind::App => Self::app(error.message),
             ErrorKind::Unreachable => {
                 // The message has the socket's path, which concerns only the operator.
-                tracing::warn!(%error, "cannot start a pod");
+                tracing::warn!(%error, "a request to the runner failed");
                 Self::host(census::RUNNER_DOWN)
             }
             ErrorKind::NotFound | ErrorKind::Refused | ErrorKind::Host => Self::host(error.message),

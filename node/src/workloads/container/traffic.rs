@@ -6,6 +6,7 @@ use std::{
 };
 
 use bocage_container::{Client, OutboundBytes};
+use bocage_formats::fill;
 use bocage_protocol::id::CellId;
 
 use super::pod::Pod;
@@ -24,7 +25,10 @@ pub(super) async fn follow(meters: Arc<Meters>, client: Client, cell: CellId, po
         let bytes = client.meter(&name, meters.bandwidth()).await.unwrap_or_default();
         if bytes != OutboundBytes::default() {
             let OutboundBytes { sent, received, throttled, .. } = bytes;
-            meter.add(Transfer { received_bytes: received, sent_bytes: sent, throttled_bytes: throttled }, wall().0);
+            meter.add(
+                fill!(Transfer { received_bytes: received, sent_bytes: sent, throttled_bytes: throttled }),
+                wall().0,
+            );
         }
         tokio::time::sleep(READ_EVERY).await;
     }

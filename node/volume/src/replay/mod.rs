@@ -19,8 +19,8 @@ pub use self::{
 };
 use crate::batch::Batch;
 
-/// Ends a replay. Without it, a replay that is cut between two streams would look whole.
-pub const REPLAY_END: &[u8] = b"BOCVEND\n";
+pub use bocage_formats::history::REPLAY_END;
+
 /// Starts each stream, followed by the version.
 const MAGIC: &[u8; 8] = b"BOCVOLS\n";
 const VERSION: u64 = 1;

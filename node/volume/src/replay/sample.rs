@@ -1,6 +1,8 @@
 //! A small replay, for fuzzing and for tests.
 use std::io;
 
+use bocage_formats::fill;
+
 use super::{Frame, Position, REPLAY_END, Span, reader::Reader, writer::Writer};
 use crate::{
     batch::{Batch, Entry, Header, Inode, Key, Kind, ROOT, Time, table},
@@ -25,8 +27,8 @@ pub(crate) fn fuzz_seed() -> io::Result<Vec<u8>> {
 
 /// Change `n` is made at the time `10 * n`, and leaves the byte `n` in `file`.
 fn span(chain: u64, from: u8, to: u8) -> Span {
-    let [from, to] = [from, to].map(|count| Position { chain, count: count.into() });
-    Span { from, to, from_ms: 10 * from.count, until_ms: 10 * to.count + 5 }
+    let [from, to] = [from, to].map(|count| fill!(Position { chain, count: count.into() }));
+    fill!(Span { from, to, from_ms: 10 * from.count, until_ms: 10 * to.count + 5 })
 }
 
 fn write(count: u8) -> Batch {

@@ -1,42 +1,7 @@
 //! Places and ranges in a group's history. Times are milliseconds since the Unix epoch, and ranges include both ends.
-use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-/// One state of a group's listed volumes. It means the same on every replica.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Encode, Decode)]
-#[non_exhaustive]
-pub struct Position {
-    /// A restore, a recovery, another set of volumes and a clock that is set back each start a new chain.
-    #[n(0)]
-    pub chain: u64,
-    /// The changes since the chain began.
-    #[n(1)]
-    pub count: u64,
-}
-
-/// What a stream covers. In a base, `from` and `to` are equal.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
-#[non_exhaustive]
-pub struct Span {
-    #[n(0)]
-    pub from: Position,
-    #[n(1)]
-    pub to: Position,
-    /// When the volumes reached `from`.
-    #[n(2)]
-    pub from_ms: u64,
-    /// The volumes were still at `to` at this time.
-    #[n(3)]
-    pub until_ms: u64,
-}
-
-impl Span {
-    /// Whether the stream takes a reader at `position` to a later one.
-    #[must_use]
-    pub fn continues(&self, position: Position) -> bool {
-        self.from.chain == position.chain && (self.from.count..self.to.count).contains(&position.count)
-    }
-}
+pub use bocage_formats::history::{Position, Span};
 
 /// The times that one replica can restore. It has either both ends or neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 //! The leader stamps a command as it appends it, which is after the data was written and before it is acknowledged.
 use std::collections::BTreeSet;
 
+use bocage_formats::fill;
 use minicbor::{Decode, Encode};
 
 use super::{
@@ -45,7 +46,7 @@ pub(crate) struct Mark {
 
 impl Mark {
     pub(crate) fn span(self, to: Self, until_ms: u64) -> Span {
-        Span { from: self.position, to: to.position, from_ms: self.time_ms, until_ms: until_ms.max(to.time_ms) }
+        fill!(Span { from: self.position, to: to.position, from_ms: self.time_ms, until_ms: until_ms.max(to.time_ms) })
     }
 }
 
@@ -75,8 +76,8 @@ impl Control {
         let Some(timeline) = self.timeline.as_mut().filter(|_| batch.keys().next().is_some()) else { return };
         timeline.mark.written = self.applied;
         if batch.keys().any(|key| timeline.trees.contains(&key.tree)) {
-            let Position { chain, count } = timeline.mark.position;
-            timeline.advance(Position { chain, count: count.wrapping_add(1) }, stamp);
+            let Position { chain, count, .. } = timeline.mark.position;
+            timeline.advance(fill!(Position { chain, count: count.wrapping_add(1) }), stamp);
         }
     }
 
@@ -98,7 +99,7 @@ impl Control {
     pub(super) fn begin_chain(&mut self, stamp: u64) {
         let Some(timeline) = &mut self.timeline else { return };
         let origin = encode(&(timeline.mark, self.recovery, self.applied, &self.members, stamp));
-        timeline.advance(Position { chain: number(&sum(&origin)), count: 0 }, stamp);
+        timeline.advance(fill!(Position { chain: number(&sum(&origin)), count: 0 }), stamp);
     }
 
     pub(crate) fn listed(&self) -> Volumes {
@@ -112,8 +113,8 @@ impl Control {
 
     /// Before version 3, every entry counts as a change that was made `now_ms`.
     pub(crate) fn span(&self, now_ms: u64) -> Span {
-        let position = Position { chain: self.lineage, count: self.applied };
-        let unmarked = Span { from: position, to: position, from_ms: now_ms, until_ms: now_ms };
+        let position = fill!(Position { chain: self.lineage, count: self.applied });
+        let unmarked = fill!(Span { from: position, to: position, from_ms: now_ms, until_ms: now_ms });
         self.timeline.as_ref().map_or(unmarked, Timeline::span)
     }
 }

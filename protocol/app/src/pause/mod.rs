@@ -33,6 +33,9 @@ const MOVES_AT_ONCE: usize = 3;
 const MOVE_MAX: Duration = Duration::from_mins(1);
 /// A node that a fault holds up for this long gives its turns to others.
 const FAULT_MAX: Duration = Duration::from_mins(1);
+/// An instance starts slowly on a node that is catching up, so none returns before all copies are current, or this long
+/// has passed.
+const BUSY_MAX: Duration = Duration::from_mins(1);
 /// A node whose copy is not current this long after its return leaves that to the cell's repairs.
 const CATCH_UP_MAX: Duration = Duration::from_mins(10);
 
@@ -222,7 +225,10 @@ impl Pauser {
     /// Releases each cell once this node's copy is current and its instance is back.
     fn give_back(&mut self, now: Instant, apps: &[Hosted<'_>]) -> Progress {
         let me = self.me;
-        let is_late = now > *self.began.get_or_insert(now) + CATCH_UP_MAX;
+        let began = *self.began.get_or_insert(now);
+        let is_late = now > began + CATCH_UP_MAX;
+        let is_behind = |hosted: &Hosted<'_>| !hosted.is_current && Pauses::of(hosted.app).is_away(me);
+        let is_busy = now < began + BUSY_MAX && apps.iter().any(is_behind);
         let is_back = |app: &Description| app.leases.iter().all(|lease| lease.node == me) && is_started(app);
         let mut left = 0;
         for &Hosted { app, is_current } in apps {
@@ -233,7 +239,7 @@ impl Pauser {
                     (!is_late).then_some(Stage::CatchingUp)
                 }
                 Some(claim) if claim.is_home && !is_back(app) => {
-                    if self.begin_move(now, app, apps, is_back) {
+                    if self.moves.contains_key(&app.cell) || (!is_busy && self.begin_move(now, app, apps, is_back)) {
                         self.is_moving(now, app, is_back).then_some(Stage::Returning)
                     } else {
                         Some(Stage::CatchingUp)

@@ -24,6 +24,10 @@ struct Mesh {
     asking: Vec<usize>,
     down: Vec<usize>,
     is_current: bool,
+    /// The one cell whose copy is not current, although the others are.
+    behind: Option<CellId>,
+    /// The host that the instances seem to run on.
+    runs_at: usize,
     second: u64,
 }
 
@@ -42,7 +46,18 @@ impl Mesh {
         };
         let (cells, pausers) = (standbys.iter().map(cell).collect(), hosts.iter().map(|it| Pauser::new(it.node())));
         let (pausers, progress) = (pausers.collect(), vec![Progress::Running; hosts.len()]);
-        Self { hosts, cells, pausers, progress, asking: Vec::new(), down: Vec::new(), is_current: true, second: 0 }
+        Self {
+            hosts,
+            cells,
+            pausers,
+            progress,
+            asking: Vec::new(),
+            down: Vec::new(),
+            is_current: true,
+            behind: None,
+            runs_at: 0,
+            second: 0,
+        }
     }
 
     fn now(&self) -> Now {
@@ -52,7 +67,11 @@ impl Mesh {
 
     fn apps(&self, host: usize) -> Vec<Description> {
         let leader = Some(self.hosts[0].node());
-        let apps = self.cells.iter().map(|cell| Description { leader, ..cell.description() });
+        let apps = self.cells.iter().map(|cell| {
+            let mut app = Description { leader, ..cell.description() };
+            app.leases.iter_mut().for_each(|lease| lease.node = self.hosts[self.runs_at].node());
+            app
+        });
         apps.filter(|app| app.is_hosted_by(self.hosts[host].node())).collect()
     }
 
@@ -78,7 +97,10 @@ impl Mesh {
         }
         let is_confirmed = matches!(self.progress[host], Progress::Paused(_));
         self.asking.retain(|other| *other != host || !is_confirmed);
-        let hosted: Vec<_> = apps.iter().map(|app| Hosted { app, is_current: self.is_current }).collect();
+        let hosted: Vec<_> = apps
+            .iter()
+            .map(|app| Hosted { app, is_current: self.is_current && self.behind != Some(app.cell) })
+            .collect();
         let (progress, requests) = pauser.step(now, &hosted, &|node| self.is_up(node));
         (self.pausers[host], self.progress[host]) = (pauser, progress);
         for (cell, request) in requests {
@@ -122,6 +144,25 @@ fn nodes_that_ask_at_once_pause_one_after_the_other() {
     order.sort_unstable();
     assert_eq!(order, [1, 2, 3]);
     assert_eq!(mesh.run(3).progress, [Progress::Running; 5]);
+}
+
+#[test]
+fn instances_return_once_all_copies_are_current_or_after_a_minute() {
+    for waits_for_all in [true, false] {
+        let mut mesh = Mesh::new(&[&[1, 2], &[1, 3]]);
+        mesh.asking = vec![0];
+        mesh.run(10).runs_at = 1;
+        assert_eq!(mesh.run(10).paused(), [0]);
+        mesh.behind = Some(mesh.cells[0].cell());
+        mesh.restart(0);
+        assert_eq!(mesh.run(30).stages(0), [Some(Stage::CatchingUp); 2]);
+        if waits_for_all {
+            mesh.behind = None;
+            assert_eq!(mesh.run(5).stages(0), [Some(Stage::Returning); 2]);
+        } else {
+            assert_eq!(mesh.run(35).stages(0), [Some(Stage::CatchingUp), Some(Stage::Returning)]);
+        }
+    }
 }
 
 #[test]

@@ -9,10 +9,19 @@ mod pending;
 
 use std::path::{Path, PathBuf};
 
-use bocage_node::{
+use bocage_api::{
+    access::Access,
     keyfile::{KeyFile, Kind},
-    public::invites::Access,
-    settings::wall,
+    time::wall,
+    words::Code,
+};
+use bocage_client::{
+    control::Control,
+    failure::{Exit, Failure},
+    folders::{self, beside},
+    invocation::Invocation,
+    kit::{self, Kit},
+    tenant::Tenant,
 };
 use bocage_protocol::{
     identity::{Keypair, Lineage, Party},
@@ -21,23 +30,18 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::json;
 
-pub(crate) use self::pending::resume;
 use self::sources::{Loaded, Sources};
 use super::{
-    beside, certify, control, folder_around, handover, known, load, no_key,
+    certify, control, folder_around, handover, known, load, no_key,
     rotate::{self, Replaced},
     stronger, warn_an_elector,
 };
 use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    folders,
-    invocation::Invocation,
-    kit::{self, Kit},
-    say,
-    tenant::Tenant,
+    say::{self, Results as _},
     verb::login,
 };
+
+pub(crate) use self::pending::resume;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -82,7 +86,7 @@ struct Recovered {
 
 impl Recover {
     pub(super) async fn run(self, at: &Invocation) -> Result<(), Failure> {
-        let path = self.file.or_else(|| at.globals.key.clone()).map_or_else(folders::tenant_key, Ok)?;
+        let path = self.file.or_else(|| at.key.clone()).map_or_else(folders::tenant_key, Ok)?;
         let invite = self.invite.as_deref().map(login::parse).transpose()?;
         let recovery = Recovery { at, path: &path, sources: &self.sources, invite: invite.as_ref(), dirs: self.dirs };
         let Recovered { result, text, .. } = Box::pin(recovery.run()).await?;
@@ -214,7 +218,7 @@ impl Recovery<'_> {
 
     /// A tenant without a way into its mesh needs an invite, and must not be sent to create another tenant with it.
     fn explain(&self, signer: &KeyFile, failure: Failure) -> Failure {
-        if signer.kind != Kind::Tenant || !matches!(&failure.code[..], "no-node" | "unauthorised") {
+        if signer.kind != Kind::Tenant || !matches!(failure.code(), Code::NoNode | Code::Unauthorised) {
             return failure;
         }
         if failure.what.contains("a key that was replaced") {

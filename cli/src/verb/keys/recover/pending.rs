@@ -7,14 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bocage_node::{durable, public::invites::Access};
+use bocage_api::{access::Access, durable};
+use bocage_client::{
+    failure::{Exit, Failure},
+    folders::beside,
+    invocation::Invocation,
+};
 
 use super::{Recovered, Recovery, Sources};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    verb::keys::beside,
-};
 
 fn path_of(key: &Path) -> PathBuf {
     beside(key, ".recovering")

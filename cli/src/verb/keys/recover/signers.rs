@@ -1,11 +1,10 @@
 //! The key histories that a recovery signs: drafts to be admitted with, and the one that it publishes.
 
+use bocage_client::failure::{Exit, Failure};
 use bocage_protocol::{
     identity::{Endorsed, Keypair, Lineage},
     time::Timestamp,
 };
-
-use crate::failure::{Exit, Failure};
 
 /// Drafts of a recovery among which the one with the lowest hash is chosen.
 const DRAFTS: u64 = 1 << 14;

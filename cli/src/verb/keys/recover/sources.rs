@@ -5,15 +5,15 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use bocage_node::keyfile::{KeyFile, Kind};
+use bocage_api::keyfile::{KeyFile, Kind};
+use bocage_client::{
+    failure::{Exit, Failure},
+    kit::{self, Kit},
+};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    failure::{Exit, Failure},
-    kit::{self, Kit},
-    verb::keys::{load_kind, passphrase, restore},
-};
+use crate::verb::keys::{load_kind, passphrase, restore};
 
 #[derive(Debug, Args, Serialize, Deserialize)]
 pub(super) struct Sources {

@@ -7,9 +7,16 @@ mod serve;
 
 use std::{net::Ipv4Addr, path::PathBuf, process::ExitCode, sync::Arc};
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::node::Node;
 use bocage_simulator::{Experiment, Options, measure_before};
 use clap::Args;
+use hub::{About, Hub};
+use onlooker::Onlooker;
+use pace::Speed;
 use serde::Serialize;
 use tokio::{
     net::TcpListener,
@@ -19,14 +26,10 @@ use tokio::{
 
 use super::load;
 use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-    say,
+    report,
+    say::{self, Results as _},
     verb::wait,
 };
-use hub::{About, Hub};
-use onlooker::Onlooker;
-use pace::Speed;
 
 /// Serves a page on localhost showing nodes, links, leaders, faults and availability. The run starts when you open the
 /// page and is identical to `sim run`. The page is served until Ctrl-C.
@@ -94,7 +97,7 @@ impl Live {
                 tokio::select! {
                     ended = &mut run => ended,
                     // A large mesh that is being founded leaves only once it stands: who asks twice does not wait for it.
-                    _ = interrupted.recv() => interruption().abort(),
+                    _ = interrupted.recv() => report::abort(interruption()),
                 }
             }
         };

@@ -1,18 +1,17 @@
 //! Asks one node again and again over one connection to its control socket, so that asking costs it as little as can be.
 use std::time::Instant;
 
-use bocage_node::control::api::Plan;
+use bocage_api::plan::Plan;
+use bocage_client::{
+    failure::{Exit, Failure},
+    target::Target,
+};
 use bytes::Bytes;
 use http::{Method, Request, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
-
-use crate::{
-    failure::{Exit, Failure},
-    target::Target,
-};
 
 pub(super) struct Asker {
     connection: SendRequest<Full<Bytes>>,
@@ -21,7 +20,7 @@ pub(super) struct Asker {
 impl Asker {
     pub(super) async fn new(target: &Target) -> Result<Self, Failure> {
         let Target::Unix(path) = target else { return Err(lost("no control socket")) };
-        let (fitting, _folder) = bocage_node::control::fitting(path).map_err(lost)?;
+        let (fitting, _folder) = bocage_api::directory::fitting(path).map_err(lost)?;
         let stream = UnixStream::connect(fitting).await.map_err(lost)?;
         let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(lost)?;
         tokio::spawn(driver);

@@ -8,6 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bocage_client::{
+    connection::Asked,
+    failure::{Exit, Failure},
+    target::{self, Target},
+};
 use bocage_links::Host;
 use bocage_processes::EDGE;
 use bocage_protocol::random::Rng;
@@ -21,11 +26,6 @@ use tokio::time::sleep;
 use super::{
     nodes::{App, Nodes, Served},
     other_than,
-};
-use crate::{
-    connection::{self, Asked},
-    failure::{Exit, Failure},
-    target::Target,
 };
 
 /// A write that was not acknowledged by then never is.
@@ -108,7 +108,7 @@ impl Client<'_> {
     /// A PUT is one commit and may be resent by the edge, as the simulated clients' writes are.
     async fn is_acknowledged(&self, edge: &Target, path: &str) -> bool {
         let asked = Asked { method: Method::PUT, host: Some(self.app), ..Asked::get(path) };
-        let answer = connection::exchange(edge, asked, self.attempt_max).await;
+        let answer = target::exchange(edge, asked, self.attempt_max).await;
         answer.is_ok_and(|answer| answer.status().is_success())
     }
 }

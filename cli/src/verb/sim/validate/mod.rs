@@ -8,6 +8,10 @@ mod offer;
 
 use std::{num::NonZero, ops::RangeInclusive, path::PathBuf, process::ExitCode};
 
+use bocage_client::{
+    failure::{Exit, Failure},
+    invocation::Invocation,
+};
 use bocage_protocol::random::{Rng, Seed};
 use bocage_simulator::{
     Layout, Question,
@@ -17,10 +21,7 @@ use clap::Args;
 
 use self::nodes::Nodes;
 use super::{cores, load, seeds_from, sweep::progress, unkept, wrong};
-use crate::{
-    failure::{Exit, Failure},
-    invocation::Invocation,
-};
+use crate::say::Results as _;
 
 /// So many meshes are simulated for each of real processes, unless the person says otherwise: they cost little.
 const SEEDS_A_MESH: u32 = 10;

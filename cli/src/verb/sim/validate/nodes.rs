@@ -5,24 +5,23 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bocage_api::app::AppStatus;
+use bocage_client::{
+    control::Control,
+    deployment,
+    failure::{Exit, Failure},
+    project::{Package, manifest},
+    target::Target,
+    tenant::{Tenant, first_key::Recovery},
+};
 use bocage_links::{Link, Links};
-use bocage_node::control::api::AppStatus;
 use bocage_processes::{Mesh, ProcessesError, Seat};
 use bocage_protocol::{cell::rollout::Intent, id::CellId};
 use bocage_simulator::{Layout, validate::QUIET};
 use bytes::Bytes;
 use tokio::runtime::Runtime;
 
-use crate::{
-    control::Control,
-    failure::{Exit, Failure},
-    manifest,
-    project::Package,
-    say::Say,
-    target::Target,
-    tenant::Tenant,
-    verb::{deploy, keys::make::Recovery},
-};
+use crate::say::Say;
 
 /// An app that does one write for each request.
 const COMPONENT: &[u8] = include_bytes!("../../../../../examples/visits/visits.wasm");
@@ -126,7 +125,7 @@ impl Nodes {
         let control = &self.controls[0];
         let began = Instant::now();
         let deployed = loop {
-            match self.wait(deploy::release(control, &self.tenant, &package, Intent::default())) {
+            match self.wait(deployment::release(control, &self.tenant, &package, Intent::default())) {
                 Err(failure)
                     if (failure.code == "unplaceable" || failure.is_passing()) && began.elapsed() < PATIENCE =>
                 {

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bocage_client::failure::{Exit, Failure};
 use bocage_protocol::{codec, random::Rng};
 use bocage_simulator::{
     Layout,
@@ -18,7 +19,6 @@ use tokio::{
 };
 
 use super::{asker::Asker, nodes::Nodes, other_than};
-use crate::failure::{Exit, Failure};
 
 /// Nodes are asked for so long before the price changes.
 const LOOKS_BEFORE: Duration = Duration::from_millis(200);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bocage_api::health::View;
 use bocage_protocol::{
     cell::{Description, InstanceState, Member, history::Location},
     id::NodeId,
@@ -13,7 +14,6 @@ use bocage_protocol::{
 use jiff::SignedDuration;
 
 use super::{Availability, Fault, Side, Survivors};
-use crate::history::health::View;
 
 /// The lists leave out nodes that are already down.
 #[derive(Clone, Debug, Default)]

@@ -14,12 +14,12 @@ use tokio::time::timeout;
 
 use super::super::Runner;
 
+use bocage_api::copies::RUNNER_SILENT;
+
 /// A runner that takes longer to describe a replica counts as unavailable.
 const CONDITION_MAX: Duration = Duration::from_secs(3);
 /// A write of this size is refused whole, so a small volume is full before its last per cent.
 const WRITE_BYTES: u64 = 256 << 10;
-/// Without the runner, the copy can still replicate, but no pod can use it.
-pub(crate) const RUNNER_SILENT: &str = "its runner does not answer";
 const SERVICE_SILENT: &str = "its volume service does not answer";
 
 pub(crate) async fn of(runner: Option<&Runner>, app: &Description) -> DataReport {

@@ -1,0 +1,61 @@
+//! Whether a group's parts fit together, and one health for all of them.
+
+use bocage_api::events::AppHealth;
+
+use super::Group;
+
+/// From best to worst.
+const STATES: [&str; 8] = ["idle", "healthy", "starting", "unknown", "degraded", "stopped", "deleted", "down"];
+
+impl Group {
+    /// Why the main app's deploy has not reached all parts.
+    pub(crate) fn lag(&self) -> Option<String> {
+        let record = self.main.record();
+        if record.is_bridge {
+            return Some(format!("{} has not switched to its new parts", self.main.name));
+        }
+        let behind = self.listed().find(|it| it.record().deploy != record.deploy);
+        self.missing().or_else(|| behind.map(|it| format!("{} runs another deploy than {}", it.name, self.main.name)))
+    }
+
+    /// What shows that a deploy or rollback is under way, or was interrupted.
+    pub fn gap(&self) -> Option<String> {
+        let surplus = self.tiers.iter().find(|it| !self.main.record().lists(&it.name));
+        self.lag().or_else(|| surplus.map(|it| format!("{} is left over", it.name)))
+    }
+
+    pub(crate) fn way_out(&self) -> String {
+        let (name, record) = (&self.main.name, self.main.record());
+        match record.previous.filter(|it| *it < self.main.current().number && self.lag().is_some()) {
+            Some(_) => format!("deploy its compose file again, or go back: bocage rollback {name}"),
+            None => "deploy its compose file again".into(),
+        }
+    }
+
+    /// The worst of its parts'. `tiers` has their names.
+    pub fn health(&self, main: &AppHealth, tiers: &[(&str, &AppHealth)]) -> AppHealth {
+        let new = |state: &str, summary| AppHealth { state: state.into(), summary };
+        let record = self.main.record();
+        let in_use = tiers.iter().filter(|it| record.lists(it.0) && !record.is_bridge);
+        let mut all: Vec<_> = in_use.map(|(name, it)| new(&it.state, format!("{name}: {}", it.summary))).collect();
+        all.extend(self.silent.iter().map(|(name, it)| new("unknown", format!("{name}: {}.", it.what))));
+        let parts: Vec<_> = tiers.iter().map(|(name, it)| format!(" Its part {name} is {}.", it.state)).collect();
+        all.push(new(&main.state, main.summary.clone() + &parts.concat()));
+        let rank = |it: &AppHealth| STATES.iter().position(|state| *state == it.state);
+        let gap = self.gap().map(|gap| {
+            let state = if self.missing().is_some() && !record.is_bridge { "down" } else { "degraded" };
+            new(state, format!("A deploy is incomplete: {gap}. Unless it is still running, {}", self.way_out()))
+        });
+        let worst = all.into_iter().max_by_key(rank).unwrap_or_default();
+        match gap {
+            Some(gap) if rank(&gap) < rank(&worst) => new(&worst.state, format!("{} {}", worst.summary, gap.summary)),
+            gap => gap.unwrap_or(worst),
+        }
+    }
+
+    fn missing(&self) -> Option<String> {
+        let is_found = |name: &String| self.tier(name).is_some() || self.silent.iter().any(|it| it.0 == *name);
+        let tier = self.main.record().tiers.iter().find(|it| !is_found(&it.app))?;
+        Some(format!("no app runs {}", tier.services.join(", ")))
+    }
+}

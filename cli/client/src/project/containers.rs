@@ -1,0 +1,176 @@
+//! Resolves a container app's images, and packs them with its description into one tree.
+
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Arc, Mutex},
+};
+
+use bocage_blob::{Builder, Owner};
+use bocage_image::{Event, Resolved, Source};
+use bocage_protocol::{
+    capacity::Capabilities,
+    manifest::{Container, Manifest},
+    network::Network,
+    placement::Policy,
+    resources::Resources,
+};
+use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options};
+
+use super::{
+    Package, compose, single,
+    split::{Piece, Split},
+};
+use crate::{
+    failure::{Exit, Failure},
+    folders,
+    progress::Progress,
+    say::Say,
+    upload::Content,
+};
+
+/// An app whose services have no images yet.
+pub(crate) struct Draft {
+    pub(super) app: App,
+    pub(super) options: Options,
+    pub(super) images: BTreeMap<String, Source>,
+    pub(super) platform: Option<String>,
+    pub(super) origin: Origin,
+}
+
+pub(super) enum Origin {
+    Manifest(Container),
+    Compose(Box<compose::Compose>),
+    /// The running release, with `--port` and the ports that its image exposes.
+    Kept {
+        port: Option<u16>,
+        exposed: Vec<u16>,
+    },
+}
+
+impl From<bocage_image::Error> for Failure {
+    fn from(error: bocage_image::Error) -> Self {
+        Self::new(Exit::Failed, error.code, error.message).next(error.help)
+    }
+}
+
+impl Draft {
+    fn architecture(&self) -> Result<(&'static str, Capabilities), Failure> {
+        let platform = self.platform.as_deref().unwrap_or("amd64");
+        let known = bocage_image::architecture(platform).and_then(|it| Some((it, Capabilities::containers(it)?)));
+        known.ok_or_else(|| {
+            Failure::new(Exit::Usage, "architecture", format!("no node runs the platform {platform:?}"))
+                .next("set platform to \"linux/amd64\" or \"linux/arm64\"")
+        })
+    }
+
+    /// States in the policy what an instance needs.
+    pub(super) fn reserve(&self, policy: &mut Policy) -> Result<(), Failure> {
+        let app = &self.app;
+        let outbound = Capabilities::OUTBOUND.when(app.outbound.as_ref().is_none_or(|hosts| !hosts.is_empty()));
+        let options = Capabilities::CONTAINER_OPTIONS.when(self.options.are_required());
+        policy.needs = Some(policy.needs.unwrap_or(Capabilities::BLOBS) | self.architecture()?.1 | outbound | options);
+        policy.instance = resources(app, &self.options);
+        Ok(())
+    }
+
+    pub(super) async fn package(mut self, mut manifest: Manifest, owner: Owner, say: Say) -> Result<Package, Failure> {
+        let (architecture, _) = self.architecture()?;
+        let (mut files, mut resolved) = (BTreeMap::new(), Vec::<(&Source, Resolved)>::new());
+        for service in &mut self.app.services {
+            let source = &self.images[&service.name];
+            let earlier = resolved.iter().position(|(known, _)| *known == source);
+            if earlier.is_none() {
+                resolved.push((source, resolve(source, architecture, say).await?));
+            }
+            let Resolved { image, files: paths } = &resolved[earlier.unwrap_or(resolved.len() - 1)].1;
+            files.extend(image.layers.iter().map(bocage_workload::Layer::path).zip(paths.iter().cloned()));
+            service.image = image.clone();
+        }
+        let (mut secrets, network) = (BTreeMap::new(), Network::of(&manifest.env));
+        match &mut self.origin {
+            Origin::Manifest(container) => single::finish(&mut self.app, container, &network)?,
+            Origin::Kept { port, exposed } => single::finish_kept(&mut self.app, *port, exposed),
+            Origin::Compose(compose) => {
+                files.extend(compose.finish(self.app, &mut manifest.policy, say)?);
+                let project = &compose.project;
+                (self.app, self.options, secrets) =
+                    (project.app.clone(), project.options.clone(), project.secrets.clone());
+            }
+        }
+        super::network::check_exposure(&network, &self.app);
+        self.app
+            .check()
+            .and_then(|()| self.options.check(&self.app))
+            .map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
+        manifest.policy.cron.iter().try_for_each(|job| super::jobs::check_target(job, &self.app))?;
+        self.reserve(&mut manifest.policy)?;
+        self.replica_warnings().iter().for_each(crate::say::warning);
+        let split = self.split(&manifest)?;
+        let mut package = pack(Piece { manifest, app: self.app, options: self.options }, &files, owner)?;
+        (package.secrets, package.split) = (secrets, split.map(|it| Box::new(Split { files, ..it })));
+        Ok(package)
+    }
+
+    /// The app with the public port that was asked for.
+    pub(super) fn preview(&self) -> App {
+        let (mut app, service) = (self.app.clone(), self.app.services[0].name.clone());
+        if let Origin::Manifest(Container { public: true, port: Some(port), .. })
+        | Origin::Kept { port: Some(port), .. } = self.origin
+        {
+            app.ingress = Some(bocage_workload::Ingress { service, port, http2: false });
+        }
+        app
+    }
+}
+
+pub(super) fn resources(app: &App, options: &Options) -> Resources {
+    Resources {
+        cpu_millis: app.cpu_millis(),
+        memory_bytes: app.memory_bytes(),
+        disk_bytes: app.disk_bytes() + options.disk_bytes(),
+    }
+}
+
+/// `files` may have more than the app needs.
+pub(super) fn pack(
+    Piece { manifest, app, options }: Piece,
+    files: &BTreeMap<String, PathBuf>,
+    owner: Owner,
+) -> Result<Package, Failure> {
+    let needed: Vec<_> = options.layers(&app).into_iter().map(bocage_workload::Layer::path).collect();
+    let mut tree = Builder::new(owner);
+    tree.add_bytes(APP_FILE, options.encode_app(&app).into())?;
+    let options = Some(options).filter(|it| *it != Options::default());
+    options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
+    files.iter().filter(|it| needed.contains(it.0)).try_for_each(|(name, path)| tree.add_file(name, path))?;
+    let mut package = Package::of(manifest, Content::Containers(tree.finish()));
+    package.is_public = app.ingress.is_some() || !Network::of(&package.manifest.env).routes.is_empty();
+    (package.contents.containers, package.contents.options) = (Some(app), options);
+    Ok(package)
+}
+
+async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
+    if let Source::Reference { text, .. } = source {
+        say.step(format!("resolving {text}"));
+    }
+    if let Source::Build(build) = source {
+        super::checkout::warn(&build.context, true);
+    }
+    let (bar, layers) = (Progress::new(say, "pulling"), Mutex::new(BTreeMap::new()));
+    let progress = Arc::new(move |event| match (event, layers.lock()) {
+        (Event::Building { tool }, _) => say.step(format!("building with {tool}")),
+        (Event::Downloading { digest, done_bytes, total_bytes }, Ok(mut layers)) => {
+            layers.insert(digest, (done_bytes, total_bytes));
+            bar.set(layers.values().map(|it| it.0).sum(), layers.values().map(|it| it.1).sum());
+        }
+        _ => {}
+    });
+    let resolved = bocage_image::resolve(
+        source,
+        &bocage_image::Options { cache: folders::images()?, architecture: architecture.into(), progress },
+    )
+    .await?;
+    say.step(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));
+    Ok(resolved)
+}
