@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Check that each module of these crates imports only from those that lib.rs declares before it."""
+"""Check that modules import only from those that lib.rs declares before them, and that the client prints nothing."""
 
 import re
 import sys
@@ -47,8 +47,17 @@ def spares_verbs(source: Path) -> bool:
     return not wrong
 
 
+def is_silent(source: Path) -> bool:
+    pattern = re.compile(r"\bstd(in|out|err)\(\)|\be?print(ln)?!")
+    wrong = [path.relative_to(ROOT) for path in sorted(source.rglob("*.rs")) if pattern.search(path.read_text())]
+    for path in wrong:
+        print(f"{path} uses a standard stream. Return a value, or go through `terminal`.")
+    return not wrong
+
+
 def main() -> int:
-    results = [*(is_layered(ROOT / source) for source in SOURCES), spares_verbs(ROOT / "cli" / "src")]
+    results = [is_layered(ROOT / source) for source in SOURCES]
+    results += [spares_verbs(ROOT / "cli/src"), is_silent(ROOT / "cli/client/src")]
     return 0 if all(results) else 1
 
 

@@ -1,4 +1,4 @@
-//! An app's routes and public TCP ports, as `deploy`, `status` and `plan` show them.
+//! Where an app is reached: its URL, routes and public TCP ports, as `deploy`, `status` and `plan` show them.
 
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,9 @@ use bocage_protocol::{
 use serde::Serialize;
 
 use crate::{changes::Changes, control::Control, failure::Failure, say, target::Target};
+
+/// How long a deploy waits for an app's first certificate.
+pub const FIRST_CERTIFICATE_MAX: Duration = Duration::from_secs(30);
 
 /// How long a deploy waits for its TCP ports to open.
 const OPENING_MAX: Duration = Duration::from_secs(20);
@@ -140,9 +143,6 @@ pub async fn edge_of(control: &Control) -> Result<String, Failure> {
     };
     Ok(format!("{reached}:{port}"))
 }
-
-/// How long a deploy waits for an app's first certificate.
-pub const FIRST_CERTIFICATE_MAX: Duration = Duration::from_secs(30);
 
 pub fn domains_path(cell: CellId) -> String {
     format!("/v1/cells/{cell}/domains")

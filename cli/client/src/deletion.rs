@@ -15,6 +15,7 @@ use bocage_protocol::{
 
 use crate::{
     authority::Owned,
+    billing::books,
     control::Control,
     deployment,
     failure::{Exit, Failure},
@@ -42,7 +43,7 @@ pub async fn part(app: &Owned, purges: bool) -> Result<(), Failure> {
     }
     prepare(app, &status).await?;
     submit(control, tenant, *cell, purges).await?;
-    crate::billing::books::keep_final(control, tenant.id(), &status.app).await;
+    books::keep_final(control, tenant.id(), &status.app).await;
     Ok(())
 }
 

@@ -15,6 +15,8 @@ use crate::{
     folders,
 };
 
+pub const RUNNER_DIRECTORY: &str = "runner";
+
 /// In a demo's folder.
 pub const FILE: &str = "demo.json";
 
@@ -106,11 +108,11 @@ impl NodeRecord {
     }
 
     pub fn living_volume_service(&self) -> Option<u32> {
-        self.volumes_pid.filter(|pid| runs_in(*pid, &self.dir.join(DIRECTORY)))
+        self.volumes_pid.filter(|pid| runs_in(*pid, &self.dir.join(RUNNER_DIRECTORY)))
     }
 
     pub fn living_runner(&self) -> Option<u32> {
-        self.runner_pid.filter(|pid| runs_in(*pid, &self.dir.join(DIRECTORY)))
+        self.runner_pid.filter(|pid| runs_in(*pid, &self.dir.join(RUNNER_DIRECTORY)))
     }
 }
 
@@ -151,8 +153,6 @@ pub fn folder_of(control: &str) -> Option<PathBuf> {
     let running = known().into_iter().filter(Record::is_running);
     running.flat_map(|demo| demo.nodes).find(|node| node.control == control).map(|node| node.dir)
 }
-
-pub const DIRECTORY: &str = "runner";
 
 #[cfg(test)]
 mod tests {

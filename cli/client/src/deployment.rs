@@ -178,8 +178,7 @@ async fn create(
     if let TenantAction::Release(release) = &action {
         old_nodes::check_requirements(control, &release.policy).await?;
     }
-    intent.needs_hoster =
-        crate::billing::terms::of_login(tenant, control).await?.is_some_and(|it| it.clauses().trial.is_some());
+    intent.needs_hoster = terms::of_login(tenant, control).await?.is_some_and(|it| it.clauses().trial.is_some());
     let command = tenant.change(None, action, intent);
     let unknown = match content.while_copying(control, async || control.found(&tenant.key, command.clone()).await).await
     {

@@ -8,7 +8,7 @@ use std::{
 
 use bocage_api::{
     durable,
-    keyfile::{KeyFile, Kind, kit::BackupUrl},
+    keyfile::{KeyFile, kit::BackupUrl},
     words::Code,
 };
 use bocage_protocol::{codec, identity::RECOVERY_KEYS_MAX};
@@ -19,7 +19,7 @@ use crate::{
     folders::beside,
     holdings::{self, APPS_AT_ONCE, Holding},
     invocation::Invocation,
-    kit::{Kit, is_encrypted, local_path, logins_in, parse, read_bytes, text},
+    kit::{Kit, add_backup, add_keys, is_encrypted, local_path, logins_in, parse, read_bytes, text},
     logins, say,
     tenant::Tenant,
 };
@@ -95,19 +95,6 @@ pub async fn refresh_after_change(at: &Invocation) {
     }
 }
 
-/// A kit without keys gets none, or it would bypass the threshold of the tenant's recovery keys.
-pub(crate) fn add_keys(kit: &mut Kit, keys: impl Iterator<Item = KeyFile>) {
-    if kit.keys.is_empty() {
-        return;
-    }
-    for key in keys {
-        if key.kind == Kind::Tenant && key.genesis().is_some_and(|genesis| genesis.tenant() == kit.tenant) {
-            kit.keys.retain(|known| known.keys.public() != key.keys.public());
-            kit.keys.push(key);
-        }
-    }
-}
-
 /// Returns what could not be read.
 async fn add_backups(at: &Invocation, tenant: &Tenant, kit: &mut Kit) -> Vec<String> {
     let meshes = holdings::meshes(at, tenant, at.control(tenant).ok()).await;
@@ -127,16 +114,6 @@ async fn backup_url(Holding { name, app, .. }: &Holding) -> Result<Option<Backup
     let Some(plan) = app.backup_plan().await? else { return Ok(None) };
     let endpoint = app.backup_access(name).await.ok().map(|access| access.target.endpoint().to_owned());
     Ok(Some(BackupUrl { app: name.clone(), url: plan.target, endpoint }))
-}
-
-pub(crate) fn add_backup(kit: &mut Kit, new: BackupUrl) {
-    let is_same = |old: &&mut BackupUrl| {
-        old.url == new.url && (old.endpoint == new.endpoint || old.endpoint.is_none() || new.endpoint.is_none())
-    };
-    match kit.backups.iter_mut().find(is_same) {
-        Some(old) => *old = BackupUrl { endpoint: new.endpoint.or(old.endpoint.take()), ..new },
-        None => kit.backups.push(new),
-    }
 }
 
 /// Names the kit and the recovery keys that would be lost together with the tenant's key.

@@ -11,7 +11,7 @@ use bocage_protocol::{
 use crate::{
     control::Control,
     failure::{Exit, Failure},
-    old_nodes, say,
+    say,
 };
 
 /// An older node has no such route.
@@ -75,10 +75,10 @@ pub fn mention_old_nodes(mut failure: Failure, policy: &Policy) -> Failure {
     failure
 }
 
-/// Reports the settings that the app's cell is too old for.
+/// After a deploy: warns of the same, and fails if the app cannot start for it.
 pub async fn check_old_nodes(control: &Control, cell: CellId, policy: &Policy) -> Result<(), Failure> {
     let Ok(status) = control.app_status(cell).await else { return Ok(()) };
-    old_nodes::warn_of_old_nodes(&status, policy);
+    warn_of_old_nodes(&status, policy);
     if policy.scale.parks() && status.scaling.is_none() && status.instances.is_empty() {
         return Err(Failure::new(
             Exit::Partial,

@@ -9,6 +9,12 @@ use utoipa::ToSchema;
 
 use crate::health::View;
 
+/// The problem of a copy whose disk refuses uploads. A whole copy stays current, so it is still a source for others.
+pub const DISK_FULL: &str = "its disk is full";
+/// Without the runner, the copy can still replicate, but no pod can use it.
+#[doc(hidden)]
+pub const RUNNER_SILENT: &str = "its runner does not answer";
+
 /// One node's copy of an app's volumes, or of a bucket's objects.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -52,15 +58,8 @@ impl DataCopy {
     }
 }
 
-/// The problem of a copy whose disk refuses uploads. A whole copy stays current, so it is still a source for others.
-pub const DISK_FULL: &str = "its disk is full";
-
 /// Whether a member's disk has no room for uploads, whatever the state of its copy.
 #[doc(hidden)]
 pub fn refuses_uploads(report: &DataReport) -> bool {
     report.problem.as_deref() == Some(DISK_FULL)
 }
-
-/// Without the runner, the copy can still replicate, but no pod can use it.
-#[doc(hidden)]
-pub const RUNNER_SILENT: &str = "its runner does not answer";

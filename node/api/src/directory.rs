@@ -5,6 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The name of the file.
+pub const FILE: &str = "bocage.toml";
+
 /// A socket's address holds no longer path, whatever the file system allows (`sun_path`, less its last zero).
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
@@ -37,6 +40,3 @@ fn path_of(_: &File) -> std::io::Result<PathBuf> {
 pub fn socket_of(folder: &Path) -> PathBuf {
     folder.join("control.sock")
 }
-
-/// The name of the file.
-pub const FILE: &str = "bocage.toml";

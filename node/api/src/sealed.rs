@@ -11,6 +11,9 @@ use minicbor::{Decode, Encode};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
+/// The value of the `Upgrade` header.
+pub const PROTOCOL: &str = "bocage-stream";
+
 /// Of a node's `connect` route, which older nodes relay too. An older destination rejects it for lack of a port.
 pub const QUERY: &str = "tls=true";
 
@@ -74,6 +77,3 @@ pub fn destination(route: &str) -> (Option<CellId>, Option<NodeId>) {
     let (cell, is_on_node) = (parts.next().and_then(|it| it.parse().ok()), parts.next() == Some("nodes"));
     (cell, parts.next().filter(|_| is_on_node).and_then(|it| it.parse().ok()))
 }
-
-/// The value of the `Upgrade` header.
-pub const PROTOCOL: &str = "bocage-stream";

@@ -5,9 +5,10 @@ use std::{fmt, io};
 use bocage_workload::{App, Options};
 use serde::{Deserialize, Serialize};
 
-pub use bocage_formats::exec::Exec;
-
-pub use bocage_formats::services::{ScratchUse, ServiceReport, ServiceState, ServiceStatus};
+pub use bocage_formats::{
+    exec::Exec,
+    services::{ScratchUse, ServiceReport, ServiceState, ServiceStatus},
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Info {

@@ -4,6 +4,9 @@
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+/// Ends a replay. Without it, a replay that is cut between two streams would look whole.
+pub const REPLAY_END: &[u8] = b"BOCVEND\n";
+
 /// One state of a group's listed volumes. It means the same on every replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Encode, Decode)]
 #[non_exhaustive]
@@ -39,9 +42,6 @@ impl Span {
         self.from.chain == position.chain && (self.from.count..self.to.count).contains(&position.count)
     }
 }
-
-/// Ends a replay. Without it, a replay that is cut between two streams would look whole.
-pub const REPLAY_END: &[u8] = b"BOCVEND\n";
 
 /// A crash-consistent copy of all volumes of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! An app's contract, as its tenant sees it.
+//! The operators that may hold an app's data, as its tenant sees them.
 
 use bocage_formats::fill;
 use bocage_protocol::{cell::Description, refusal::Refusal};

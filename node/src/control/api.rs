@@ -1,12 +1,11 @@
 //! What the control API says, in JSON: the names are promises. Fields are only ever added.
 
-pub use bocage_api::app::{
-    App, AppStatus, Applied, Cell, CronJob, Deployed, Founding, Instance, Keys, Release, Replica, Scaling, Sealed,
-    Value, cell, grade,
+pub use bocage_api::{
+    app::{
+        App, AppStatus, Applied, Cell, CronJob, Deployed, Founding, Instance, Keys, Release, Replica, Scaling, Sealed,
+        Value, cell, grade,
+    },
+    node::{Away, Contradicted, Lineage, Node, Offer, Peer, Ruling, Trust},
+    plan::{Placed, Plan, Rejected},
+    problem::Problem,
 };
-
-pub use bocage_api::plan::{Placed, Plan, Rejected};
-
-pub use bocage_api::node::{Away, Contradicted, Lineage, Node, Offer, Peer, Ruling, Trust};
-
-pub use bocage_api::problem::Problem;

@@ -20,9 +20,7 @@ use super::{
 };
 use crate::workloads::Workloads;
 
-pub use bocage_api::copies::DataCopy;
-
-pub use bocage_api::recover::FullSurvey;
+pub use bocage_api::{copies::DataCopy, recover::FullSurvey};
 
 /// Orders the survivors by their data, and marks those without any. A client that knows nothing of copies then
 /// chooses correctly too.

@@ -36,9 +36,7 @@ use super::{
 };
 use crate::history;
 
-pub use bocage_api::events::{AppHealth, AppSummary, Event, Move};
-
-pub use bocage_api::events::Events;
+pub use bocage_api::events::{AppHealth, AppSummary, Event, Events, Move};
 
 /// The time for a peer to answer from memory.
 const PEER_MAX: Duration = Duration::from_secs(3);

@@ -43,16 +43,12 @@ use crate::{
 };
 
 pub(crate) use accept::Accept;
-pub use bocage_api::bandwidth::Bandwidth;
+pub use bocage_api::{bandwidth::Bandwidth, directory::FILE, time::wall};
 pub(crate) use hosting::RUNNER_SOCKET;
 pub use hosting::{
     AcmeSettings, ControlSettings, DnsSettings, EdgeSettings, Hosting, PublicSettings, RunnerSettings, WasmSettings,
 };
 pub(crate) use tcp::TcpSettings;
-
-pub use bocage_api::directory::FILE;
-
-pub use bocage_api::time::wall;
 
 /// What a node's operator says of it.
 const CERTIFICATE: &str = "keys/certificate";

@@ -1,4 +1,4 @@
-//! One entry of an app's access log.
+//! The entries of an app's access log that wait to be written.
 
 pub use bocage_api::visits::{VISITS_PAGE_MAX, Visit};
 

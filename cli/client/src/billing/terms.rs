@@ -69,7 +69,7 @@ pub fn accept(invite: &Access, tenant: &Tenant, say: Say) -> Result<Option<Spons
         Failure::new(Exit::Usage, "invite", format!("the invite is damaged: {why}"))
             .next("check that it was copied completely")
     })?;
-    say.step(crate::billing::terms::describe(&hoster.operator, hoster.notice_ms, &sponsorship.clauses()).trim_end());
+    say.step(describe(&hoster.operator, hoster.notice_ms, &sponsorship.clauses()).trim_end());
     Ok(Some(sponsorship))
 }
 

@@ -8,6 +8,9 @@ use crate::{
     failure::{Exit, Failure},
 };
 
+/// Nodes that are asked at once.
+pub const PARALLEL_MAX: usize = 16;
+
 pub fn prefix(cell: CellId, node: &str) -> String {
     format!("/v1/cells/{cell}/nodes/{node}")
 }
@@ -25,6 +28,3 @@ pub async fn of_container(control: &Control, cell: CellId, instance: Option<u64>
             .next(format!("see its instances: bocage status {}", status.app))
     })
 }
-
-/// Nodes that are asked at once.
-pub const PARALLEL_MAX: usize = 16;

@@ -15,7 +15,10 @@ use std::{
 
 use bocage_api::{
     durable,
-    keyfile::{KeyFile, KeyFileError, Kind, kit::KitError},
+    keyfile::{
+        KeyFile, KeyFileError, Kind,
+        kit::{BackupUrl, KitError},
+    },
     time::wall,
 };
 use bocage_protocol::{codec, id::TenantId};
@@ -129,4 +132,27 @@ pub fn restore_retired_keys(kit: &Kit, path: &Path) -> Result<(), Failure> {
         created.map_err(|error| Failure::new(Exit::Failed, "io", error.to_string()))?;
     }
     Ok(())
+}
+
+/// A kit without keys gets none, or it would bypass the threshold of the tenant's recovery keys.
+pub(crate) fn add_keys(kit: &mut Kit, keys: impl Iterator<Item = KeyFile>) {
+    if kit.keys.is_empty() {
+        return;
+    }
+    for key in keys {
+        if key.kind == Kind::Tenant && key.genesis().is_some_and(|genesis| genesis.tenant() == kit.tenant) {
+            kit.keys.retain(|known| known.keys.public() != key.keys.public());
+            kit.keys.push(key);
+        }
+    }
+}
+
+pub(crate) fn add_backup(kit: &mut Kit, new: BackupUrl) {
+    let is_same = |old: &&mut BackupUrl| {
+        old.url == new.url && (old.endpoint == new.endpoint || old.endpoint.is_none() || new.endpoint.is_none())
+    };
+    match kit.backups.iter_mut().find(is_same) {
+        Some(old) => *old = BackupUrl { endpoint: new.endpoint.or(old.endpoint.take()), ..new },
+        None => kit.backups.push(new),
+    }
 }

@@ -1,8 +1,7 @@
-use bocage_api::keyfile::kit::BackupUrl;
 use bocage_protocol::time::Timestamp;
 
 use super::{text::render, *};
-use crate::{kit_upkeep, say};
+use crate::say;
 
 fn backup(url: &str, endpoint: Option<&str>) -> BackupUrl {
     BackupUrl { app: "shop".into(), url: url.into(), endpoint: endpoint.map(String::from) }
@@ -98,7 +97,7 @@ fn an_update_adds_only_the_tenants_keys_and_none_to_a_kit_without_keys() {
     let key = own.keys.pop().unwrap();
     let mut keyless = Kit::new(own.tenant, Vec::new());
     for kit in [&mut own, &mut keyless] {
-        kit_upkeep::add_keys(kit, [key.clone(), other.keys[1].clone(), key.clone()].into_iter());
+        add_keys(kit, [key.clone(), other.keys[1].clone(), key.clone()].into_iter());
     }
     let added: Vec<_> = own.keys_of(Kind::Tenant).map(|key| key.keys.public()).collect();
     assert_eq!((added, keyless.keys.len()), (vec![key.keys.public()], 0));
@@ -110,7 +109,7 @@ fn an_update_keeps_earlier_backup_urls_and_their_services() {
     let before = kit.backups[0].clone();
     let (moved, elsewhere) = (backup("s3://vault/shop-2", None), backup("s3://vault/shop", Some("https://other")));
     for new in [backup("s3://vault/shop", None), moved.clone(), elsewhere.clone()] {
-        kit_upkeep::add_backup(&mut kit, new);
+        add_backup(&mut kit, new);
     }
     assert_eq!(kit.backups, [before, moved, elsewhere]);
 }

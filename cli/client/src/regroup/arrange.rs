@@ -143,7 +143,7 @@ async fn fit(control: &Control, split: &mut Split, index: usize, old: Option<&Po
     let (policy, part) = (split.piece(&split.parts[index]).manifest.policy, &mut split.parts[index]);
     if part.scale.max > 1 && old.is_some_and(Policy::has_volumes) {
         (part.scale.min, part.scale.max) = (part.scale.min.min(1), 1);
-        return crate::regroup::arrange::warn_of_one_instance(&part.app);
+        return warn_of_one_instance(&part.app);
     }
     let (wanted, had) = (part.scale.min, old.map_or(1, |it| it.scale.min.max(1)));
     if !part.may_shrink || wanted <= had {

@@ -20,6 +20,7 @@ use crate::{
     failure::{Exit, Failure},
     holders::{holder, state_at},
     say::{self, Say},
+    secrets::reseal,
     streams,
     tenant::Tenant,
     vault::Point,
@@ -87,7 +88,7 @@ impl Source {
     pub async fn of_app(control: &Control, tenant: &Tenant, cell: CellId, at_ms: Option<u64>) -> Result<Self, Failure> {
         let node = holder(control, cell, at_ms).await?;
         let mut capture: Capture = control::decode(&state_at(control, &node).await?)?;
-        capture.secrets = crate::secrets::reseal::for_present_key(control, tenant, cell, capture.secrets).await;
+        capture.secrets = reseal::for_present_key(control, tenant, cell, capture.secrets).await;
         let Extras { domains, settings, .. } = extras(&Owned::new(control, tenant, cell), &node).await?;
         // A node that has no settings to send is too old to send data to its peers.
         let holder = settings.as_ref().and_then(|_| node.rsplit('/').next()?.parse().ok());

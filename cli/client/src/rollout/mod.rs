@@ -14,10 +14,13 @@ use bocage_protocol::id::CellId;
 use self::watch::{Goal, PLACE_MAX, REPORT_EVERY, START_MAX, Watch};
 use crate::{
     changes::Changes,
-    control::Control,
+    control::{Control, hosts},
     failure::{Exit, Failure},
     say,
 };
+
+/// A node that is busy compiling may fail status requests for this long.
+const SILENCE_MAX: Duration = Duration::from_mins(2);
 
 /// Nodes that have not reported on a restart by then are taken to be too old to.
 const UNOBSERVED_MAX: Duration = Duration::from_secs(8);
@@ -206,9 +209,6 @@ fn first_line(text: &str) -> (&str, &str) {
     text.split_at(text.find('\n').unwrap_or(text.len()))
 }
 
-/// A node that is busy compiling may fail status requests for this long.
-const SILENCE_MAX: Duration = Duration::from_mins(2);
-
 pub struct Outcome {
     pub status: AppStatus,
     /// The reason that the goal was not reached.
@@ -238,9 +238,7 @@ async fn until_restarted(control: &Control, cell: CellId) -> Result<(), Failure>
         let status = poll(control, cell).await?.status;
         let mut waiting = Vec::new();
         for it in status.instances.iter().filter(|it| status.kind() == AppKind::Container && it.serves()) {
-            if control.probe(&format!("{}/settled", crate::control::hosts::prefix(cell, &it.node_id))).await
-                != Some(true)
-            {
+            if control.probe(&format!("{}/settled", hosts::prefix(cell, &it.node_id))).await != Some(true) {
                 waiting.push(it);
             }
         }

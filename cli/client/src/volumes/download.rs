@@ -1,9 +1,6 @@
-//! Writes an exported volume to a file or to stdout.
+//! Receives an exported volume, and notices when it breaks off.
 
-use std::{
-    io::{IsTerminal as _, Write},
-    path::Path,
-};
+use std::io::Write;
 
 use bocage_api::{
     volumes::{COMPLETE_UNTIL, SNAPSHOT},
@@ -21,26 +18,6 @@ use crate::{
     progress::Progress,
     say,
 };
-
-/// A file appears only when it is whole.
-pub async fn save(file: &Path, export: impl AsyncFnOnce(&mut dyn Write) -> Result<(), Failure>) -> Result<(), Failure> {
-    if file == "-" {
-        if std::io::stdout().is_terminal() {
-            return Err(
-                Failure::new(Exit::Usage, "terminal", "an archive cannot be shown on a terminal").next("name a file")
-            );
-        }
-        return export(&mut std::io::stdout()).await;
-    }
-    if file.exists() {
-        return Err(Failure::new(Exit::Conflict, "exists", format!("{} already exists", file.display()))
-            .next("choose another file name"));
-    }
-    let failed = |error| Failure::io(file.display(), &error);
-    let partial = tempfile::NamedTempFile::new_in(file.with_file_name(".")).map_err(failed)?;
-    export(&mut &partial).await?;
-    partial.as_file().sync_all().and_then(|()| bocage_api::durable::rename(partial.path(), file)).map_err(failed)
-}
 
 /// From the node that the CLI is connected to. No member of the app needs to be reachable.
 pub async fn retained(

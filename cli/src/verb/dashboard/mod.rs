@@ -64,11 +64,11 @@ impl Dashboard {
             open::in_browser(&server.launch_url(), at.say);
         }
         tokio::select! {
-            served = server.serve(program, crate::verb::dashboard::demos::follow(session)) => {
+            served = server.serve(program, demos::follow(session)) => {
                 served.map_err(|error| Failure::io("the dashboard stopped", &error))
             }
             _ = interrupts.next() => Ok(()),
-            () = crate::verb::dashboard::demos::until_stopped(self.demo.as_deref()) => Ok(()),
+            () = demos::until_stopped(self.demo.as_deref()) => Ok(()),
         }
     }
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use bocage_api::directory::FILE;
-use bocage_client::demos::{DIRECTORY, NodeRecord};
+use bocage_client::demos::{NodeRecord, RUNNER_DIRECTORY};
 use bocage_container::Config;
 use bocage_protocol::capacity::Capabilities;
 use bocage_volume::Mounter;
@@ -29,7 +29,8 @@ const STOP_MAX: Duration = Duration::from_secs(25);
 /// Says what is missing if this machine cannot run containers.
 pub(super) fn start(exe: &Path, nodes: &mut [NodeRecord]) -> io::Result<()> {
     let Some(first) = nodes.first() else { return Ok(()) };
-    let config = Config { allow_rootless: true, ..Config::new(first.dir.join(DIRECTORY), first.dir.join(SOCKET)) };
+    let config =
+        Config { allow_rootless: true, ..Config::new(first.dir.join(RUNNER_DIRECTORY), first.dir.join(SOCKET)) };
     let bocage_container::Report { missing, warnings, rootless } = bocage_container::probe(&config);
     if !missing.is_empty() {
         say::warning(format!("this demo runs sites and components, but no containers: {}", missing.join("; ")));
@@ -43,13 +44,13 @@ pub(super) fn start(exe: &Path, nodes: &mut [NodeRecord]) -> io::Result<()> {
             "this demo has no volumes: cannot open /dev/fuse ({error}). Install fuse3, or run as root"
         ));
     }
-    for node in nodes.iter_mut().filter(|node| has_fuse && !Mounter::has_service(&node.dir.join(DIRECTORY))) {
+    for node in nodes.iter_mut().filter(|node| has_fuse && !Mounter::has_service(&node.dir.join(RUNNER_DIRECTORY))) {
         node.volumes_pid = command(exe, node, "volumes")?.spawn()?.id();
     }
     let began = Instant::now();
     for node in nodes.iter_mut().filter(|node| node.living_runner().is_none()) {
         // A runner that finds no service starts one that stops with it.
-        while has_fuse && !Mounter::has_service(&node.dir.join(DIRECTORY)) && began.elapsed() < START_MAX {
+        while has_fuse && !Mounter::has_service(&node.dir.join(RUNNER_DIRECTORY)) && began.elapsed() < START_MAX {
             std::thread::sleep(Duration::from_millis(5));
         }
         let mut runner = command(exe, node, "--rootless")?;
@@ -78,7 +79,7 @@ fn accepts_everything(node: &NodeRecord) -> bool {
 fn command(exe: &Path, node: &NodeRecord, mode: &str) -> io::Result<tokio::process::Command> {
     let log = File::options().create(true).append(true).open(node.dir.join("runner.log"))?;
     let mut command = tokio::process::Command::new(exe);
-    command.args(["runner", mode, "--color", "never", "--dir"]).arg(node.dir.join(DIRECTORY));
+    command.args(["runner", mode, "--color", "never", "--dir"]).arg(node.dir.join(RUNNER_DIRECTORY));
     command.env_remove("BOCAGE_NODE").stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     Ok(command)
 }
@@ -97,7 +98,7 @@ pub(super) async fn stop(nodes: &[NodeRecord]) {
         }
     }
     for node in nodes.iter().filter(|node| node.runner_pid.is_some()) {
-        if let Err(error) = bocage_container::clean(node.dir.join(DIRECTORY)) {
+        if let Err(error) = bocage_container::clean(node.dir.join(RUNNER_DIRECTORY)) {
             say::warning(format!("cannot clean up after the runner of {}: {error}", node.operator));
         }
     }

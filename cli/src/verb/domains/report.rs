@@ -1,4 +1,4 @@
-//! How hostnames and their certificates are shown, and which URL an app gets.
+//! How hostnames and their certificates are shown.
 
 use std::fmt::Write as _;
 

@@ -1,6 +1,7 @@
 //! `bocage volumes`: an app's replicated directories and their snapshots.
 
 mod restore;
+mod save;
 mod trash;
 
 use std::{fmt::Write as _, fs::File, path::PathBuf};
@@ -18,6 +19,7 @@ use bocage_protocol::id::CellId;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use self::save::save;
 use super::logs::Since;
 use crate::{
     quantity,
@@ -150,8 +152,7 @@ impl Volumes {
         if let Self::Export { volume, file, snapshot, retained: true, .. } = &self {
             // An app without any reachable member can be named by its cell.
             let cell = control.cell_of(tenant.id(), app).await.or_else(|failure| app.parse().or(Err(failure)))?;
-            return download::save(file, async |to| download::retained(&control, cell, volume, *snapshot, to).await)
-                .await;
+            return save(file, async |to| download::retained(&control, cell, volume, *snapshot, to).await).await;
         }
         let wanted = match &self {
             Self::List { replica: Some(name), .. }
@@ -180,10 +181,10 @@ impl Volumes {
             Self::Snapshot(_) => at.say.result(&replica.snapshot().await?, |it| format!("snapshot {}\n", it.id)),
             Self::Restore(_) => unreachable!("it has returned above"),
             Self::Export { volume, file, at: Some(time), .. } => {
-                download::save(file, async |to| replica.export_at(volume, time.0, to).await).await?;
+                save(file, async |to| replica.export_at(volume, time.0, to).await).await?;
             }
             Self::Export { volume, file, snapshot, .. } => {
-                download::save(file, async |to| replica.export(volume, *snapshot, to).await).await?;
+                save(file, async |to| replica.export(volume, *snapshot, to).await).await?;
             }
             Self::Import { of, volume, file } => {
                 if file.is_dir() {

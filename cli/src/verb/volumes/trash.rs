@@ -1,4 +1,4 @@
-//! Deleting a volume, bringing it back and purging it.
+//! Lists, deletes and purges volumes.
 
 use bocage_api::{
     deleted::DeletedVolume,

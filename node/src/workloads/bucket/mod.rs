@@ -50,9 +50,10 @@ pub(crate) use self::{
     routing::{endpoint_of, node_of_endpoint},
 };
 
-pub use bocage_api::buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE};
-
-pub use bocage_api::bucket_keys as keys;
+pub use bocage_api::{
+    bucket_keys as keys,
+    buckets::{INDEX_DISK_BYTES, POOL, SIZE_VARIABLE},
+};
 
 pub(crate) struct Buckets {
     host: Arc<Host>,

@@ -1,4 +1,4 @@
-//! Places and ranges in a group's history. Times are milliseconds since the Unix epoch, and ranges include both ends.
+//! What a replica can restore. Times are milliseconds since the Unix epoch, and ranges include both ends.
 use serde::{Deserialize, Serialize};
 
 pub use bocage_formats::history::{Position, Span};

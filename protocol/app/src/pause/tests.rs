@@ -24,10 +24,6 @@ struct Mesh {
     asking: Vec<usize>,
     down: Vec<usize>,
     is_current: bool,
-    /// The one cell whose copy is not current, although the others are.
-    behind: Option<CellId>,
-    /// The host that the instances seem to run on.
-    runs_at: usize,
     second: u64,
 }
 
@@ -46,18 +42,7 @@ impl Mesh {
         };
         let (cells, pausers) = (standbys.iter().map(cell).collect(), hosts.iter().map(|it| Pauser::new(it.node())));
         let (pausers, progress) = (pausers.collect(), vec![Progress::Running; hosts.len()]);
-        Self {
-            hosts,
-            cells,
-            pausers,
-            progress,
-            asking: Vec::new(),
-            down: Vec::new(),
-            is_current: true,
-            behind: None,
-            runs_at: 0,
-            second: 0,
-        }
+        Self { hosts, cells, pausers, progress, asking: Vec::new(), down: Vec::new(), is_current: true, second: 0 }
     }
 
     fn now(&self) -> Now {
@@ -67,11 +52,7 @@ impl Mesh {
 
     fn apps(&self, host: usize) -> Vec<Description> {
         let leader = Some(self.hosts[0].node());
-        let apps = self.cells.iter().map(|cell| {
-            let mut app = Description { leader, ..cell.description() };
-            app.leases.iter_mut().for_each(|lease| lease.node = self.hosts[self.runs_at].node());
-            app
-        });
+        let apps = self.cells.iter().map(|cell| Description { leader, ..cell.description() });
         apps.filter(|app| app.is_hosted_by(self.hosts[host].node())).collect()
     }
 
@@ -97,10 +78,7 @@ impl Mesh {
         }
         let is_confirmed = matches!(self.progress[host], Progress::Paused(_));
         self.asking.retain(|other| *other != host || !is_confirmed);
-        let hosted: Vec<_> = apps
-            .iter()
-            .map(|app| Hosted { app, is_current: self.is_current && self.behind != Some(app.cell) })
-            .collect();
+        let hosted: Vec<_> = apps.iter().map(|app| Hosted { app, is_current: self.is_current }).collect();
         let (progress, requests) = pauser.step(now, &hosted, &|node| self.is_up(node));
         (self.pausers[host], self.progress[host]) = (pauser, progress);
         for (cell, request) in requests {
@@ -147,25 +125,6 @@ fn nodes_that_ask_at_once_pause_one_after_the_other() {
 }
 
 #[test]
-fn instances_return_once_all_copies_are_current_or_after_a_minute() {
-    for waits_for_all in [true, false] {
-        let mut mesh = Mesh::new(&[&[1, 2], &[1, 3]]);
-        mesh.asking = vec![0];
-        mesh.run(10).runs_at = 1;
-        assert_eq!(mesh.run(10).paused(), [0]);
-        mesh.behind = Some(mesh.cells[0].cell());
-        mesh.restart(0);
-        assert_eq!(mesh.run(30).stages(0), [Some(Stage::CatchingUp); 2]);
-        if waits_for_all {
-            mesh.behind = None;
-            assert_eq!(mesh.run(5).stages(0), [Some(Stage::Returning); 2]);
-        } else {
-            assert_eq!(mesh.run(35).stages(0), [Some(Stage::CatchingUp), Some(Stage::Returning)]);
-        }
-    }
-}
-
-#[test]
 fn nodes_without_a_common_cell_pause_together() {
     let mut mesh = Mesh::new(&[&[1, 2], &[3, 4]]);
     mesh.asking = vec![1, 3];
@@ -183,6 +142,33 @@ fn a_node_keeps_its_turn_until_its_copy_is_current() {
     assert_eq!(mesh.hindrances(2), [Hindrance::Turn { by: mesh.hosts[1].node(), back_by: None }]);
     mesh.is_current = true;
     assert_eq!(mesh.run(10).paused(), [2]);
+}
+
+#[test]
+fn instances_return_once_all_copies_are_current_or_after_a_minute() {
+    let mut mesh = Mesh::new(&[&[1, 2], &[1, 3]]);
+    mesh.asking = vec![1];
+    assert_eq!(mesh.run(10).paused(), [1]);
+    // As if both instances had moved away from host 1.
+    let mut apps = mesh.apps(1);
+    for app in &mut apps {
+        let mut pauses = Pauses::of(app);
+        pauses.claims[0].is_home = true;
+        let record = app.hosting.as_mut().unwrap().annotations.get_mut(Pauses::KEY).unwrap();
+        record.value = bocage_base::codec::encode(&pauses);
+    }
+    let stages_after = |passed: Duration, is_other_current: bool| {
+        let hosted =
+            [Hosted { app: &apps[0], is_current: true }, Hosted { app: &apps[1], is_current: is_other_current }];
+        let (mut pauser, began) = (Pauser::new(mesh.hosts[1].node()), mesh.now());
+        pauser.step(began, &hosted, &|_| true);
+        let later = Now { instant: began.instant + passed, wall: began.wall + passed };
+        let requests: BTreeMap<_, _> = pauser.step(later, &hosted, &|_| true).1.into_iter().collect();
+        apps.iter().map(|app| requests[&app.cell].stage.unwrap()).collect::<Vec<_>>()
+    };
+    assert_eq!(stages_after(BUSY_MAX / 2, true), [Stage::Returning; 2]);
+    assert_eq!(stages_after(BUSY_MAX / 2, false), [Stage::CatchingUp; 2]);
+    assert_eq!(stages_after(BUSY_MAX, false), [Stage::Returning, Stage::CatchingUp]);
 }
 
 #[test]
