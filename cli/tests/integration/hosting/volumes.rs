@@ -2,6 +2,7 @@ use super::{image, under_load};
 use crate::common::{
     faults::{DAEMON, RUNNER, VOLUMES},
     hedge::Demo,
+    nodes::eventually,
 };
 
 fn manifest(image: &str, command: &str, volume: &str) -> String {
@@ -143,6 +144,12 @@ fn recovery_ignores_a_survivor_without_data_and_a_lone_copy_can_be_exported() {
     let writer = mesh.host_of("notes");
     let (intact, empty) = ((writer + 1) % 3, (writer + 2) % 3);
     let through = |node, command| format!("bocage --node {} {command}", mesh.field(node, "control"));
+    // Only with a later entry does a follower store that the deploy's claim is committed. Its export needs that claim.
+    mesh.sh("bocage budget notes 20 EUR");
+    eventually("every replica has the whole log", || {
+        let replicas = mesh.json("status notes")["cells"][0]["replicas"].as_array().cloned().unwrap_or_default();
+        replicas.len() == 3 && replicas.iter().all(|replica| replica["applied"] == replicas[0]["applied"])
+    });
     // A copy that is up to date may still be two heartbeats behind.
     let replica = mesh.field(intact, "operator");
     mesh.await_output(
