@@ -34,7 +34,7 @@ pub(super) enum Plant {
     MissingReserve,
     /// Delete from the backup target what a prune by a clock that is 40 days ahead would
     LocalPrune,
-    /// Switch a database's backups off, and with them its point-in-time history
+    /// Expect a database's point-in-time history to reach back to before it was switched on
     LostHistory,
     /// Kill a billing hoster, and take it for excluded although nobody has voted
     UnpaidApp,
@@ -52,7 +52,7 @@ impl Plant {
             Self::FalseHealthy => remove_handler(session, &name).await,
             Self::MissingReserve => kill_without_room(session, &name).await,
             Self::LocalPrune => prune_early(session, &name).await,
-            Self::LostHistory => erase_history(session, &name).await,
+            Self::LostHistory => expect_older_history(session, &name).await,
             Self::UnpaidApp => lose_hoster(session, &name).await,
         }
     }
@@ -99,11 +99,9 @@ async fn prune_early(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn erase_history(session: &mut Session<'_>, name: &str) -> anyhow::Result<()> {
-    let history = Mark::set(session).await?;
-    session.cli().tenant(session.model.app(name)?.tenant, &["backups", "unset", name]).run().await?;
-    sleep(PLANT_DELAY).await;
-    history.check(session).await;
+/// No command shortens a history, since a replica keeps what a longer window has promised.
+async fn expect_older_history(session: &mut Session<'_>, name: &str) -> anyhow::Result<()> {
+    Mark::set(session).await?.before_the_run(name).check(session).await;
     Ok(())
 }
 

@@ -20,6 +20,8 @@ pub(crate) const MOVE_MAX: Duration = Duration::from_secs(10);
 /// A neighbour may multiply the p95 of commits by this.
 const SLOWDOWN_MAX: u32 = 5;
 const RESERVE_PATIENCE: Duration = Duration::from_mins(2);
+/// After a failure, a node waits this long before it moves a writer to make room for a reserve.
+const RELIEF_DELAY: Duration = Duration::from_mins(3);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Allowance {
@@ -55,11 +57,20 @@ pub(super) fn check(session: &mut Session<'_>, window: &Range<Instant>) {
 
 /// A mesh that promised nothing would pass every failover check, so each database that it accepts needs a promise.
 pub(crate) async fn require_reserves(session: &Session<'_>) -> anyhow::Result<()> {
+    await_reserves(session, RESERVE_PATIENCE).await
+}
+
+/// The same for a mesh whose reserves may have been used.
+pub(crate) async fn require_restored_reserves(session: &Session<'_>) -> anyhow::Result<()> {
+    await_reserves(session, RELIEF_DELAY + RESERVE_PATIENCE).await
+}
+
+async fn await_reserves(session: &Session<'_>, patience: Duration) -> anyhow::Result<()> {
     let is_promised = |app: &App, status: &Status| match status.promise() {
         Err(reason) if app.project.kind.is_database() => anyhow::bail!("{reason}"),
         _ => Ok(()),
     };
-    await_statuses(session, RESERVE_PATIENCE, Property::Availability, "is promised no failover", is_promised).await
+    await_statuses(session, patience, Property::Availability, "is promised no failover", is_promised).await
 }
 
 /// Compares commits beside a noisy neighbour with those before it.

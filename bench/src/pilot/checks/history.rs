@@ -40,6 +40,12 @@ impl Mark {
         Ok(Self { time_ms: now_ms(), apps })
     }
 
+    /// For one app, at a moment that no history reaches.
+    pub(crate) fn before_the_run(self, app: &str) -> Self {
+        const DAY_MS: u64 = 86_400_000;
+        Self { time_ms: self.time_ms - DAY_MS, apps: vec![app.to_owned()] }
+    }
+
     /// Adds a violation for each app that has lost the moment, and returns their number.
     pub(crate) async fn check(&self, session: &mut Session<'_>) -> usize {
         let mut lost = Vec::new();

@@ -61,7 +61,7 @@ impl Operation for Pause {
     }
 
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
-        availability::require_reserves(session).await?;
+        availability::require_restored_reserves(session).await?;
         let node = failure::choose_host(session, random).await?;
         let (copies, history) = (Copies::read(session).await?, Mark::set(session).await?);
         allow_moves(session, &node).await?;

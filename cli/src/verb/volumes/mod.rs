@@ -216,7 +216,7 @@ impl Volumes {
                 replaced(before);
             }
             Self::Rm { of, volume: Some(volume), purge: true, .. } => {
-                trash::purge(&replica, &tenant, of, volume).await?
+                trash::purge(&replica, &tenant, of, volume).await?;
             }
             Self::Rm { of, volume: Some(volume), .. } => trash::delete(&replica, &tenant, of, volume).await?,
             Self::Rm { of, snapshot, .. } => {
