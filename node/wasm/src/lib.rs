@@ -21,6 +21,7 @@ mod variables;
 mod logging;
 mod output;
 mod outbound;
+mod swaps;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -50,7 +51,7 @@ use self::{
     scheduler::Scheduler, ticker::Ticker,
 };
 
-pub use bocage_component::{Needs, check, swaps};
+pub use bocage_component::{Needs, check};
 pub use compiler::{Compiler, compile};
 pub use config::WasmConfig;
 pub use outbound::{
@@ -58,6 +59,7 @@ pub use outbound::{
     SystemNetwork,
 };
 pub use request::{BodyFault, GuestBody};
+pub use swaps::swaps;
 
 /// Instances that have stopped and whose last generation is still remembered; the one stopped longest ago is forgotten
 /// first. An order that is later than that would have to overtake so many others.
