@@ -31,6 +31,7 @@ impl FromStr for Time {
 }
 
 /// Parses a duration for a flag where a bare integer means seconds.
+#[cfg_attr(not(feature = "node"), expect(dead_code, reason = "only hosters' commands use it"))]
 pub(crate) fn seconds(text: &str) -> Result<Duration, QuantityError> {
     text.parse().map(Duration::from_secs).or_else(|_| quantity::duration(text))
 }

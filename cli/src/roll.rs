@@ -38,6 +38,7 @@ pub(crate) struct Known {
     pub(crate) control: Control,
     pub(crate) roll: Roll,
     pub(crate) charter: Charter,
+    #[cfg_attr(not(feature = "node"), expect(dead_code, reason = "only hosters' commands use it"))]
     pub(crate) founding: Founding,
 }
 

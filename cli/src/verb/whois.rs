@@ -32,6 +32,7 @@ impl Whois {
     }
 }
 
+#[cfg_attr(not(feature = "node"), expect(dead_code, reason = "only hosters' commands use it"))]
 pub(super) async fn find_app(control: &Control, typed: &str) -> Result<bocage_api::contracts::Whois, Failure> {
     look_up(control, typed, true).await
 }

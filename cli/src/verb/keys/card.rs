@@ -18,6 +18,7 @@ pub(crate) fn of(key: &KeyFile) -> Option<String> {
 }
 
 /// The operator whose card this is.
+#[cfg_attr(not(feature = "node"), expect(dead_code, reason = "only hosters' commands use it"))]
 pub(crate) fn read(text: &str) -> Result<Genesis, Failure> {
     let bytes = text.trim().strip_prefix(PREFIX).and_then(|text| BASE64URL_NOPAD.decode(text.as_bytes()).ok());
     let signed = bytes.and_then(|bytes| codec::decode::<Signed<Genesis>>("card", &bytes).ok());
