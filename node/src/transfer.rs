@@ -22,7 +22,7 @@ use bocage_protocol::{
     io::{Content, ContentKind, Input, TransferFault},
     store::DiskFault,
 };
-use bocage_task::internal::Tasks;
+use bocage_task::internal::{Tasks, on_own_thread};
 use bytes::{Buf as _, Bytes};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -242,7 +242,7 @@ impl Inner {
         self.restrict_new(what.hash).await?;
         let ((pieces, pipe), mut hasher) = (pipe(), blake3::Hasher::new());
         let this = Arc::clone(self);
-        let put = self.tasks.spawn_blocking(move || this.store.put(what.hash, &mut { pipe }));
+        let put = on_own_thread(move || this.store.put(what.hash, &mut { pipe }));
         let received = receive(&mut stream, len, pieces, &mut hasher).await;
         let kept = put.await.map_err(|_| DiskFault::Failed("the content store failed".into()))?;
         received?;
@@ -370,7 +370,7 @@ impl Inner {
 
     async fn send(&self, stream: &mut MeshStream, mut bytes: Box<dyn Read + Send>) -> io::Result<()> {
         let (pieces, mut read) = mpsc::channel(PIECES_MAX);
-        let reading = self.tasks.spawn_blocking(move || {
+        let reading = on_own_thread(move || {
             loop {
                 let mut piece = vec![0; PIECE_BYTES];
                 let len = bytes.read(&mut piece)?;

@@ -15,16 +15,18 @@ use tokio::{
 };
 use tokio_util::io::StreamReader;
 
+use crate::internal::on_own_thread;
+
 /// A stream that holds a thread fails once it has not moved for this long.
 const STALL_MAX: Duration = Duration::from_mins(15);
 const PIECE_BYTES: usize = 256 << 10;
 
 pub type Reader = Pin<Box<dyn AsyncRead + Send>>;
 
-/// Runs `work` on a thread that may block, and reads what it writes. Dropping the reader makes its writes fail.
+/// Runs `work` on a thread of its own, and reads what it writes. Dropping the reader makes its writes fail.
 pub fn produce(work: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Reader {
     let (sender, pieces) = mpsc::channel(2);
-    let thread = tokio::task::spawn_blocking(move || {
+    let thread = on_own_thread(move || {
         let mut output = BufWriter::with_capacity(PIECE_BYTES, Output(sender));
         work(&mut output).and_then(|()| output.flush())
     });
@@ -37,7 +39,7 @@ pub fn produce(work: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'sta
     Box::pin(StreamReader::new(pieces))
 }
 
-/// Runs `work` on a thread that may block, where it reads `input`. If that fails, its error is the result, whatever
+/// Runs `work` on a thread of its own, where it reads `input`. If that fails, its error is the result, whatever
 /// `work` makes of it.
 pub async fn consume<T: Send + 'static>(
     input: Reader,
@@ -48,7 +50,7 @@ pub async fn consume<T: Send + 'static>(
         let result = work(&mut input);
         input.into_inner().error.map_or(result, Err)
     };
-    tokio::task::spawn_blocking(run).await?
+    on_own_thread(run).await?
 }
 
 /// Waits for a future from within [`produce`] or [`consume`].
@@ -89,6 +91,18 @@ mod tests {
         let stream = produce(|_| Err(io::ErrorKind::StorageFull.into()));
         let result = consume(stream, |input| Ok(io::read_to_string(input).ok())).await;
         assert_eq!(result.unwrap_err().kind(), io::ErrorKind::StorageFull);
+    }
+
+    #[test]
+    fn streams_leave_the_blocking_pool_to_the_reads_that_they_wait_for() {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.max_blocking_threads(1).enable_time().build().unwrap();
+        let read_from_disk = || wait(async { Ok(crate::blocking(|| b"chunk").await) });
+        let text = runtime.block_on(async {
+            let export = produce(move |output| output.write_all(read_from_disk()?));
+            consume(export, |input| io::read_to_string(input)).await
+        });
+        assert_eq!(text.unwrap(), "chunk");
     }
 
     #[tokio::test]

@@ -37,7 +37,7 @@ use crate::{quantity::Bytes, say::Results as _, verb::compile::COMPILE};
 
 /// The node waits much and computes little; guests that compute move to threads of their own.
 const WORKERS: usize = 2;
-/// Blocking work is short: files of the control API, answers of the disk.
+/// Blocking work is short: files of the control API, answers of the disk. A stream has a thread of its own.
 const BLOCKING_THREADS_MAX: usize = 8;
 /// Work that is broken off ends at its next step; a step that takes longer is not waited for.
 const WORK_ENDS_MAX: Duration = Duration::from_secs(1);
