@@ -4,8 +4,8 @@ use std::process::Command;
 /// With this seed each operation runs once. A neighbour's p95 and a flood need a release binary on an idle machine.
 const RUN: &str = "pilot --seed 1 --steps 8 --nodes 4 \
     --operations redeploy,kill-deploy,kill-node,await-repair,return-node,freeze-runner,kill-volumes,fill-bucket";
-/// The binary is not optimised, and lints and simulations run beside it.
-const LIGHT_LOAD: &str = "--write-interval-ms 1000 --slack 2";
+/// The binary is not optimised. One write a second for each app fills two cores, and leaves none for a repair.
+const LIGHT_LOAD: &str = "--write-interval-ms 2500 --slack 2";
 
 #[test]
 fn a_fixed_seed_of_the_pilot_passes() {

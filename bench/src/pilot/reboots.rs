@@ -97,6 +97,7 @@ async fn reboot_all(session: &mut Session<'_>, down: Duration) -> anyhow::Result
     }
     for node in &nodes {
         pause::await_resumption(session.cli(), node).await?;
+        session.cli().journal.comment(format!("{} has resumed", node.operator));
     }
     let window = began..Instant::now();
 

@@ -1,5 +1,5 @@
 //! A database that could be restored to a moment still can after its copies have moved or rested.
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
@@ -49,13 +49,15 @@ impl Mark {
     /// Adds a violation for each app that has lost the moment, and returns their number.
     pub(crate) async fn check(&self, session: &mut Session<'_>) -> usize {
         let mut lost = Vec::new();
+        // The copies fetch their histories side by side.
+        let deadline = Instant::now() + FETCH_PATIENCE;
         for name in &self.apps {
             let is_kept = async || {
                 let since_ms = since_ms(session, session.model.app(name)?).await?.context("it has none")?;
                 ensure!(since_ms <= self.time_ms, "it now begins {} ms later", since_ms - self.time_ms);
                 Ok(())
             };
-            if let Err(error) = retry(FETCH_PATIENCE, is_kept).await {
+            if let Err(error) = retry(deadline.saturating_duration_since(Instant::now()), is_kept).await {
                 lost.push(Property::Recall.violation(format!("{name} lost its point-in-time history: {error:#}")));
             }
         }
