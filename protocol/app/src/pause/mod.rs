@@ -16,7 +16,10 @@ use bocage_base::{
 };
 use bocage_cell::{
     cell::{Description, InstanceState, data::DataBug},
-    internal::pause::{PAUSE_MAX, Pauses, Request, Stage},
+    internal::{
+        Successor,
+        pause::{PAUSE_MAX, Pauses, Request, Stage},
+    },
 };
 
 pub use self::assess::{Exposure, Hindrance, exposure, hindrance};
@@ -27,7 +30,7 @@ use self::{
 
 /// An order that is not repeated for this long is dropped, unless it is confirmed. Its command was interrupted.
 const ORDER_MAX: Duration = Duration::from_secs(10);
-/// Instances that move at the same time. More would wait for each other to start.
+/// Instances that move at the same time, each to another node. On one node, they would wait for each other to start.
 const MOVES_AT_ONCE: usize = 3;
 /// The wait for one instance to move.
 const MOVE_MAX: Duration = Duration::from_mins(1);
@@ -80,6 +83,13 @@ struct Order {
     is_confirmed: bool,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Move {
+    began: Instant,
+    /// `None` for an app without a successor, whose cell chooses a node.
+    to: Option<NodeId>,
+}
+
 #[derive(Debug)]
 pub struct Pauser {
     me: NodeId,
@@ -87,8 +97,8 @@ pub struct Pauser {
     phase: Phase,
     /// When this phase began. `None` before the first step.
     began: Option<Instant>,
-    /// When each instance began to move in this phase.
-    moves: BTreeMap<CellId, Instant>,
+    /// Those that began in this phase.
+    moves: BTreeMap<CellId, Move>,
     held_up_since: Option<Instant>,
     /// After a failed attempt, no other begins before then.
     rests_until: Instant,
@@ -181,7 +191,8 @@ impl Pauser {
         let (mut left, mut is_stuck, mut stages) = (0, false, Vec::new());
         for Hosted { app, .. } in apps {
             if vacates(app, me) && self.has_turn(app) {
-                self.begin_move(now, app, apps, has_left);
+                let to = Successor::of(app).map(|successor| successor.node);
+                self.begin_move(Move { began: now, to }, app, apps, has_left);
             }
             let is_begun = self.moves.contains_key(&app.cell);
             let is_moving = self.is_moving(now, app, has_left);
@@ -239,7 +250,8 @@ impl Pauser {
                     (!is_late).then_some(Stage::CatchingUp)
                 }
                 Some(claim) if claim.is_home && !is_back(app) => {
-                    if self.moves.contains_key(&app.cell) || (!is_busy && self.begin_move(now, app, apps, is_back)) {
+                    let back = Move { began: now, to: Some(me) };
+                    if self.moves.contains_key(&app.cell) || (!is_busy && self.begin_move(back, app, apps, is_back)) {
                         self.is_moving(now, app, is_back).then_some(Stage::Returning)
                     } else {
                         Some(Stage::CatchingUp)
@@ -264,7 +276,7 @@ impl Pauser {
     /// Returns whether the move has begun, now or earlier.
     fn begin_move(
         &mut self,
-        now: Instant,
+        new: Move,
         app: &Description,
         apps: &[Hosted<'_>],
         is_done: impl Fn(&Description) -> bool + Copy,
@@ -272,15 +284,17 @@ impl Pauser {
         if self.moves.contains_key(&app.cell) {
             return true;
         }
-        let has_slot = apps.iter().filter(|other| self.is_moving(now, other.app, is_done)).count() < MOVES_AT_ONCE;
+        let moving = apps.iter().filter(|other| self.is_moving(new.began, other.app, is_done));
+        let targets: Vec<_> = moving.map(|other| self.moves[&other.app.cell].to).collect();
+        let has_slot = targets.len() < MOVES_AT_ONCE && (new.to.is_none() || !targets.contains(&new.to));
         if has_slot {
-            self.moves.insert(app.cell, now);
+            self.moves.insert(app.cell, new);
         }
         has_slot
     }
 
     fn is_moving(&self, now: Instant, app: &Description, is_done: impl Fn(&Description) -> bool) -> bool {
-        self.moves.get(&app.cell).is_some_and(|began| now < *began + MOVE_MAX) && !is_done(app)
+        self.moves.get(&app.cell).is_some_and(|begun| now < begun.began + MOVE_MAX) && !is_done(app)
     }
 
     /// A node without a vote needs none.

@@ -145,7 +145,7 @@ fn a_node_keeps_its_turn_until_its_copy_is_current() {
 }
 
 #[test]
-fn instances_return_once_all_copies_are_current_or_after_a_minute() {
+fn instances_return_one_by_one_once_all_copies_are_current_or_after_a_minute() {
     let mut mesh = Mesh::new(&[&[1, 2], &[1, 3]]);
     mesh.asking = vec![1];
     assert_eq!(mesh.run(10).paused(), [1]);
@@ -166,7 +166,8 @@ fn instances_return_once_all_copies_are_current_or_after_a_minute() {
         let requests: BTreeMap<_, _> = pauser.step(later, &hosted, &|_| true).1.into_iter().collect();
         apps.iter().map(|app| requests[&app.cell].stage.unwrap()).collect::<Vec<_>>()
     };
-    assert_eq!(stages_after(BUSY_MAX / 2, true), [Stage::Returning; 2]);
+    let one_returns = stages_after(BUSY_MAX / 2, true);
+    assert!(one_returns.contains(&Stage::Returning) && one_returns.contains(&Stage::CatchingUp), "{one_returns:?}");
     assert_eq!(stages_after(BUSY_MAX / 2, false), [Stage::CatchingUp; 2]);
     assert_eq!(stages_after(BUSY_MAX, false), [Stage::Returning, Stage::CatchingUp]);
 }
