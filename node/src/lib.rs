@@ -57,6 +57,6 @@ pub mod internal {
     pub use crate::{
         apps::booking::Booking,
         control::hoster::NewPause,
-        hoster::pause::{Pause, Remark},
+        hoster::pause::{Pause, PauseState, Remark},
     };
 }

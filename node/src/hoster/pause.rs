@@ -35,8 +35,7 @@ const STEP_AFTER: Duration = Duration::from_millis(25);
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Pause {
-    /// `running`, `waiting` for its turn, `moving` its instances, `paused` or `resuming`.
-    pub state: String,
+    pub state: PauseState,
     /// Every app would keep its quorum and have room to run. Unless the node is paused, its instances are interrupted.
     pub may_stop: bool,
     /// When the pause ends, in milliseconds since the Unix epoch.
@@ -47,6 +46,17 @@ pub struct Pause {
     pub obstacles: Vec<Remark>,
     /// The apps that a pause cannot protect. They do not hold it up.
     pub unprotected: Vec<Remark>,
+}
+
+/// A node waits for its turn, moves its instances, is paused, and resumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum PauseState {
+    Running,
+    Waiting,
+    Moving,
+    Paused,
+    Resuming,
 }
 
 /// One reason, and the apps that it applies to.
@@ -165,14 +175,14 @@ impl Hoster {
         });
         let instances = apps.iter().flat_map(|app| self.leases(app)).count();
         let (state, remaining, until) = match progress {
-            Progress::Running => ("running", instances, None),
-            Progress::Waiting => ("waiting", instances, None),
-            Progress::Moving(left) => ("moving", left, None),
-            Progress::Paused(left) => ("paused", instances, Some(time::now() + left)),
-            Progress::Resuming(left) => ("resuming", left, None),
+            Progress::Running => (PauseState::Running, instances, None),
+            Progress::Waiting => (PauseState::Waiting, instances, None),
+            Progress::Moving(left) => (PauseState::Moving, left, None),
+            Progress::Paused(left) => (PauseState::Paused, instances, Some(time::now() + left)),
+            Progress::Resuming(left) => (PauseState::Resuming, left, None),
         };
         let may_stop = obstacles.is_empty() && !matches!(progress, Progress::Waiting | Progress::Moving(_));
-        Pause { state: state.into(), may_stop, until_ms: until.map(|until| until.0), remaining, obstacles, unprotected }
+        Pause { state, may_stop, until_ms: until.map(|until| until.0), remaining, obstacles, unprotected }
     }
 
     fn now(&self) -> Now {

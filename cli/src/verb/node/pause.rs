@@ -8,7 +8,7 @@ use bocage_client::{
     invocation::Invocation,
     whose::Whose,
 };
-use bocage_node::internal::{NewPause, Pause as State, Remark};
+use bocage_node::internal::{NewPause, Pause as State, PauseState, Remark};
 use bocage_protocol::internal::pause::PAUSE_MAX;
 use clap::Args;
 use tokio::time::{Instant, sleep};
@@ -54,7 +54,7 @@ impl Pause {
             return check(&control, at).await;
         }
         if self.undo {
-            let was_running = read(&control).await?.state == "running";
+            let was_running = read(&control).await?.state == PauseState::Running;
             let state = resume(&control, at).await?;
             at.say.done(&state, if was_running { "The node was not paused." } else { "The node has resumed." });
             return Ok(());
@@ -83,7 +83,7 @@ pub(crate) async fn pause(
     loop {
         control.put_json(PATH, &order).await?;
         let state = read(control).await?;
-        let is_paused = state.state == "paused" && state.may_stop;
+        let is_paused = state.state == PauseState::Paused && state.may_stop;
         // Only an order that reaches a paused node outlasts this command.
         match (std::mem::replace(&mut was_paused, is_paused), is_paused) {
             (true, true) => return Ok(state),
@@ -107,7 +107,7 @@ pub(crate) async fn resume(control: &Control, at: &Invocation) -> Result<State, 
     let mut told = String::new();
     loop {
         let state = read(control).await?;
-        if state.state != "resuming" {
+        if state.state != PauseState::Resuming {
             return Ok(state);
         }
         tell(at, &mut told, progress(&state));
@@ -117,8 +117,10 @@ pub(crate) async fn resume(control: &Control, at: &Invocation) -> Result<State, 
 
 /// A line for `node status` and `node apps`. Empty if the node is running as usual, or cannot say.
 pub(super) async fn notice(control: &Control) -> String {
-    let Some(state) = read(control).await.ok().filter(|state| state.state != "running") else { return String::new() };
-    match state.until_ms.filter(|_| state.state == "paused").map(say::time_with_zone) {
+    let Some(state) = read(control).await.ok().filter(|state| state.state != PauseState::Running) else {
+        return String::new();
+    };
+    match state.until_ms.filter(|_| state.state == PauseState::Paused).map(say::time_with_zone) {
         Some(until) => format!("paused until {until}, and taking no new work. To resume: bocage node pause --undo\n"),
         None => format!("pause: {}\n", progress(&state)),
     }
@@ -176,10 +178,14 @@ fn verdict(state: &State) -> String {
 }
 
 fn progress(state: &State) -> String {
-    match state.state.as_str() {
-        "moving" if state.remaining > 0 => format!("moving {} away", say::counted(state.remaining, "instance")),
-        "resuming" if state.remaining == 0 => "resuming".into(),
-        "resuming" => format!("catching up and moving instances back, for {}", say::counted(state.remaining, "app")),
+    match state.state {
+        PauseState::Moving if state.remaining > 0 => {
+            format!("moving {} away", say::counted(state.remaining, "instance"))
+        }
+        PauseState::Resuming if state.remaining == 0 => "resuming".into(),
+        PauseState::Resuming => {
+            format!("catching up and moving instances back, for {}", say::counted(state.remaining, "app"))
+        }
         _ if state.obstacles.is_empty() => "claiming the turn to pause".into(),
         _ => format!("waiting: {}", state.obstacles.iter().map(remark).collect::<Vec<_>>().join("; ")),
     }

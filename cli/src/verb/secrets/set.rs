@@ -5,6 +5,7 @@ use std::{
     io::{BufRead as _, IsTerminal as _, Read as _},
 };
 
+use bocage_api::words::AppKind;
 use bocage_client::{
     failure::{Exit, Failure},
     invocation::Invocation,
@@ -38,7 +39,7 @@ impl Set {
         let owned = regroup::secrets::holder(at, &self.app).await?;
         let value = value(&self.name)?;
         if let Some(reason) = why_binary(&value) {
-            self.allow_binary(&owned.control.app_status(owned.cell).await?.kind, reason)?;
+            self.allow_binary(owned.control.app_status(owned.cell).await?.kind(), reason)?;
         }
         let mut dropped = Vec::new();
         let Updated { applied, holders, .. } = regroup::secrets::change(&owned, |before| {
@@ -62,10 +63,10 @@ impl Set {
     }
 
     /// A binary value cannot be an environment variable, and only containers have secret files.
-    fn allow_binary(&self, kind: &str, reason: &str) -> Result<(), Failure> {
+    fn allow_binary(&self, kind: AppKind, reason: &str) -> Result<(), Failure> {
         let Self { app, name, .. } = self;
         let what = format!("the value of {name} {reason}, so it cannot be an environment variable");
-        if kind != "container" {
+        if kind != AppKind::Container {
             let what = format!("{what}, and only containers have secret files; nothing was set");
             return Err(Failure::new(Exit::Usage, "not-text", what)
                 .next(format!("encode binary data first: base64 -w0 FILE | bocage secrets set {app} {name}")));

@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_api::app::AppStatus;
+use bocage_api::{
+    app::AppStatus,
+    words::{Code, InstanceState, Role},
+};
 use bocage_client::{
     control::Control,
     deployment,
@@ -127,7 +130,7 @@ impl Nodes {
         let deployed = loop {
             match self.wait(deployment::release(control, &self.tenant, &package, Intent::default())) {
                 Err(failure)
-                    if (failure.code == "unplaceable" || failure.is_passing()) && began.elapsed() < PATIENCE =>
+                    if (failure.code() == Code::Unplaceable || failure.is_passing()) && began.elapsed() < PATIENCE =>
                 {
                     thread::sleep(LOOK_EVERY);
                 }
@@ -149,7 +152,7 @@ impl Nodes {
             asked += 1;
             let control = &self.controls[asked % self.controls.len()];
             let Ok(status) = self.wait(control.app_status(app.cell)) else { return Ok(false) };
-            let runs = status.instances.iter().filter(|instance| instance.state == "running").count();
+            let runs = status.instances.iter().filter(|instance| instance.state() == InstanceState::Running).count();
             served = self.served(&status).filter(|served| served.voters.len() == app.voters && runs >= instances);
             Ok(served.is_some())
         })?;
@@ -160,7 +163,7 @@ impl Nodes {
         let numbered = |id: &str| (0..self.controls.len()).find(|node| self.mesh.id(*node).to_string() == id);
         let cell = status.cells.first()?;
         let leader = numbered(cell.leader.as_deref()?)?;
-        let voters = cell.replicas.iter().filter(|replica| replica.role == "voter" && replica.applied.is_some());
+        let voters = cell.replicas.iter().filter(|replica| replica.role() == Role::Voter && replica.applied.is_some());
         Some(Served { leader, voters: voters.filter_map(|replica| numbered(&replica.node_id)).collect() })
     }
 
