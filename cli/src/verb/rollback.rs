@@ -1,4 +1,6 @@
 //! `bocage rollback APP`: an earlier release becomes current again, under a new number.
+use std::iter::successors;
+
 use bocage_api::{
     app::{AppStatus, Applied, Release},
     rollout::{FullStatus, Rollout},
@@ -9,7 +11,7 @@ use bocage_client::{
     control::Control,
     deployment::roll_back,
     failure::{Exit, Failure},
-    group::Group,
+    group::{Group, Member},
     invocation::Invocation,
     old_nodes,
     status::newest_served,
@@ -27,7 +29,7 @@ use crate::say::{self, Results as _};
 pub(crate) struct Rollback {
     /// App name
     app: String,
-    /// Release to roll back to [default: the one before the running release]
+    /// Release to roll back to [default: the last one that started, and differs from the running one]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
     /// Allow the app and its data to move if that release has different jurisdictions or requirements
@@ -65,14 +67,19 @@ impl Rollback {
         {
             return self.confirm_revert(&control, cell, [number - 1, to, number]).await;
         }
-        let to = self
-            .to
-            .or_else(|| group.as_ref().map_or(before(&releases), |it| it.way_back(&releases, before(&releases))))
-            .ok_or_else(|| {
-                let what = format!("{} has no earlier release to roll back to", self.app);
-                Failure::new(Exit::Conflict, "no-release", what)
-                    .next(format!("list releases: bocage releases {}", self.app))
-            })?;
+        let to = match (self.to, &group) {
+            (Some(to), _) => Some(to),
+            (None, Some(group)) => group.way_back(&releases, before(&releases, |_| true)),
+            (None, None) => {
+                let history = Member::read(app.clone()).await?;
+                before(&releases, |number| history.as_ref().is_none_or(|history| history.is_way_back(number)))
+            }
+        };
+        let to = to.ok_or_else(|| {
+            let what = format!("{} has no earlier release that started and differs from this one", self.app);
+            Failure::new(Exit::Conflict, "no-release", what)
+                .next(format!("choose one with --to, from: bocage releases {}", self.app))
+        })?;
         let Some(release) = releases.iter().find(|release| release.number == to) else {
             let what = format!("{} has no retained release {to}", self.app);
             return Err(Failure::new(Exit::NotFound, "not-found", what)
@@ -122,11 +129,13 @@ impl Rollback {
     }
 }
 
-/// The release before the one that runs, which may have been gone back to. Releases may differ in their settings alone.
-fn before(releases: &[Release]) -> Option<u64> {
-    let current = releases.iter().find(|release| release.current)?;
-    let runs = current.rolled_back_to.unwrap_or(current.number);
-    releases.iter().map(|release| release.number).filter(|number| *number < runs).max()
+/// The newest release that `is_way_back` accepts, before the one that runs.
+fn before(releases: &[Release], is_way_back: impl Fn(u64) -> bool) -> Option<u64> {
+    let numbered = |number| releases.iter().find(|release| release.number == number);
+    let current = releases.iter().find(|release| release.current)?.number;
+    // A rollback stands for its target, so the releases that it left behind are no way back.
+    let runs = successors(Some(current), |number| numbered(*number)?.rolled_back_to.filter(|to| to < number)).last()?;
+    releases.iter().map(|release| release.number).filter(|number| *number < runs && is_way_back(*number)).max()
 }
 
 /// Undoes a release whose containers do not start, in a cell whose rules are too old to do that itself.
@@ -164,20 +173,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_back_leads_to_the_release_before_the_one_that_runs() {
-        let release = |number, current, rolled_back_to| Release {
-            number,
-            current,
-            content: "all the same".to_owned(),
-            deployed_ms: 0,
-            rolled_back_to,
-            elsewhere: false,
-        };
-        assert_eq!(before(&[release(1, true, None)]), None);
-        let mut three = vec![release(1, false, None), release(2, false, None), release(3, true, None)];
-        assert_eq!(before(&three), Some(2));
-        three[2].current = false;
-        three.push(release(4, true, Some(2)));
-        assert_eq!(before(&three), Some(1), "not to the one that was left");
+    fn the_way_back_leads_to_a_working_release_before_the_one_that_runs() {
+        // The target of each release that is a rollback. The last release is the current one.
+        for (story, targets, failed, expected) in [
+            ("the first release", &[None][..], &[][..], None),
+            ("three deploys", &[None, None, None], &[], Some(2)),
+            ("not to the one that was left", &[None, None, None, Some(2)], &[], Some(1)),
+            ("past a failure, to its revert", &[None, None, Some(1), None], &[2], Some(3)),
+            ("a rollback to a revert", &[None, None, None, Some(2), None, Some(4)], &[3], Some(1)),
+            ("only a failed first deploy", &[None, None], &[1], None),
+        ] {
+            let release = |(number, rolled_back_to): (u64, &Option<u64>)| Release {
+                number,
+                current: number == targets.len() as u64,
+                content: String::new(),
+                deployed_ms: 0,
+                rolled_back_to: *rolled_back_to,
+                elsewhere: false,
+            };
+            let releases: Vec<_> = (1..).zip(targets).map(release).collect();
+            assert_eq!(before(&releases, |number| !failed.contains(&number)), expected, "{story}");
+        }
     }
 }

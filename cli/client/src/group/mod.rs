@@ -181,6 +181,12 @@ impl Member {
         records.flat_map(|it| &it.tiers).map(|it| &it.app).filter(|it| seen.insert(*it)).cloned().collect()
     }
 
+    /// Whether a rollback to this release would start, and change something. One that is not listed may.
+    pub fn is_way_back(&self, number: u64) -> bool {
+        let retained = self.releases.iter().find(|retained| retained.number == number);
+        retained.is_none_or(|retained| !retained.was_reverted && retained.release != *self.release())
+    }
+
     /// Its newest release from this deploy, unless that did not start.
     pub fn release_of(&self, deploy: &str) -> Option<&Retained> {
         self.releases.iter().rfind(|it| it.record.deploy == deploy && !it.was_reverted)

@@ -36,7 +36,7 @@ fn each_role_runs_its_commands_and_no_others() {
             "metrics notes",
             "volumes list notes",
         ],
-        &["deploy", "rollback notes", "restart notes"],
+        &["deploy", "rollback notes --to 1", "restart notes"],
         &[
             "exec notes -- sh -c 'test $KEY = x'",
             "kv set notes a b",

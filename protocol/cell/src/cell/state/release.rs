@@ -47,6 +47,13 @@ pub(super) struct Retained {
     pub(super) provenance: Option<Provenance>,
 }
 
+impl Retained {
+    /// A revert only repeats an earlier release.
+    fn is_from_failure(&self) -> bool {
+        self.provenance.as_ref().is_some_and(|provenance| provenance.was_reverted || provenance.signer.is_none())
+    }
+}
+
 /// The retained releases by rising number; the last is the current one.
 #[derive(Clone, Debug, Encode, Decode)]
 #[cbor(transparent)]
@@ -114,6 +121,19 @@ impl Releases {
     pub(super) fn trim(&mut self, kept: Option<u64>) {
         while self.0.len() > RELEASES_MAX {
             self.0.remove(usize::from(Some(self.0[0].info.number) == kept));
+        }
+    }
+
+    /// Makes room by dropping releases that did not start, and the cell's reverts of them, other than `kept`.
+    ///
+    /// The newest two stay, because they tell what has just been undone.
+    pub(super) fn trim_failures(&mut self, kept: Option<u64>) {
+        while self.0.len() > RELEASES_MAX {
+            let mut older = self.0[..self.0.len() - 2].iter();
+            let Some(place) = older.position(|old| old.is_from_failure() && Some(old.info.number) != kept) else {
+                return;
+            };
+            self.0.remove(place);
         }
     }
 

@@ -23,12 +23,15 @@ use bocage_scheduling::placement::Policy;
 /// 27: holds, refusals, termination, trial quotas, a change of billing hoster and notice of new operators.
 /// 28: checkpoints, proofs of faults, token roles, and object lock and billed sizes that do not trust the gateway.
 /// 29: format 2 of a bucket's index, holders of its shards, events for its retention, and no token changes `restore.window`.
-/// 30: operations, which finish a restore, undelete or import without the CLI; pauses; and contracts with operators.
+/// 30: operations, which finish a restore, undelete or import without the CLI; pauses; contracts with operators;
+/// and failed releases leave the history first.
 pub const RULES_MAX: u32 = 30;
 /// From these rules on any node of the billing hoster can sign directives, and an app can outlive that hoster.
 pub const RULES_OF_OPERATORS: u32 = 30;
 /// From these rules on the cell keeps the voters' claims to pause.
 pub const RULES_OF_PAUSES: u32 = 30;
+/// From these rules on failed releases leave the history first, and a first release that failed is marked.
+pub(crate) const RULES_OF_WORKING_HISTORY: u32 = 30;
 /// From these rules on the cell keeps an operation.
 pub const RULES_OF_OPERATIONS: u32 = 30;
 /// From these rules on a bucket can have encrypted objects, a policy that denies, a website, an index on disk, and shards.

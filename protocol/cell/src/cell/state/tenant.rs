@@ -7,6 +7,7 @@ use super::{
     RULES_OF_HOSTING, RULES_OF_HTTP, RULES_OF_MOVES, Refusal, State, TENANT_SKEW_MAX, found, hosting, no,
     place::{self, Keeper},
     release,
+    rules::RULES_OF_WORKING_HISTORY,
 };
 use crate::cell::{Outcome, Receipt, Release, ReleaseProof, TenantAction, TenantCommand, Write, data::VolumeRecovery};
 
@@ -168,6 +169,9 @@ impl State {
             self.leases.forget_failures();
         }
         let number = self.releases.push(release, proof, rolled_back_to, self.time);
+        if self.rules >= RULES_OF_WORKING_HISTORY {
+            self.releases.trim_failures(self.fallback_release());
+        }
         self.releases.trim(self.fallback_release());
         Effects::head(Outcome::Released(number))
     }

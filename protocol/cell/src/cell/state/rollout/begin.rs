@@ -14,7 +14,7 @@ use crate::cell::{
     Outcome, Release, Secrets, TenantCommand,
     history::Incident,
     rollout::{Intent, Phase, Provenance},
-    state::{Effects, RULES_OF_ROLLOUTS, State, no},
+    state::{Effects, RULES_OF_ROLLOUTS, State, no, rules::RULES_OF_WORKING_HISTORY},
 };
 
 /// The names of the secrets that one release limits to files.
@@ -73,6 +73,9 @@ impl State {
         let healthy = self.if_healthy();
         let before = Release { policy: self.policy.clone(), ..self.releases.current().release.clone() };
         let effects = self.within_role(signed, change)?;
+        if self.rules >= RULES_OF_WORKING_HISTORY && self.has_only_failed() {
+            self.releases.mark_reverted(0);
+        }
         self.record_signer(signed, secrets.is_some());
         if let Some(secrets) = secrets {
             self.secrets = secrets;
@@ -111,6 +114,12 @@ impl State {
         self.rollouts.get_or_insert_default().current.file_secrets.retain(|name| !deleted.contains(name));
         self.secrets = secrets;
         self.begin(healthy, has_old_client);
+    }
+
+    /// No release has started, so no revert has marked any.
+    fn has_only_failed(&self) -> bool {
+        let rollout = self.rollouts.as_ref().map(|rollouts| &rollouts.current);
+        rollout.is_some_and(|rollout| rollout.is_first && matches!(rollout.phase, Phase::Failed(_)))
     }
 
     fn begin(&mut self, healthy: Option<Box<Fallback>>, has_old_client: bool) {

@@ -96,6 +96,39 @@ fn a_failure_restores_the_last_healthy_pair_after_any_number_of_changes() {
 }
 
 #[test]
+fn failed_deploys_leave_the_history_before_working_releases() {
+    for (rules, has_first) in [(29, false), (30, true)] {
+        let mut story = Story::of(3).by_rules(rules);
+        story.serves();
+        story.rolls_out(Intent::default(), |it| it.instance.cpu_millis += 2);
+        story.serves();
+        for _ in 0..20 {
+            story.rolls_out(Intent::default(), larger);
+            story.fails(story.rollout());
+            story.serves();
+        }
+        let numbers: Vec<_> = story.state.description().releases.iter().map(|it| it.number).collect();
+        assert_eq!(numbers.starts_with(&[1, 2]), has_first, "{numbers:?}");
+        assert!(numbers.ends_with(&[41, 42]) && numbers.len() == 10, "{numbers:?}");
+    }
+}
+
+#[test]
+fn a_first_release_that_never_started_is_marked_once_it_is_replaced() {
+    for (starts, is_marked) in [(true, false), (false, true)] {
+        let mut story = Story::of(3).by_the_newest_rules();
+        story.state.begin_first_rollout(&story.founding.genesis().release).unwrap();
+        story.fails(story.rollout());
+        if starts {
+            story.serves();
+        }
+        story.rolls_out(Intent::default(), larger);
+        let marks = story.state.releases.iter().map(|it| it.provenance.as_ref().unwrap().was_reverted);
+        assert_eq!(marks.collect::<Vec<_>>(), [is_marked, false]);
+    }
+}
+
+#[test]
 fn a_release_never_takes_effect_without_its_secrets() {
     let mut story = serving();
     let (first, second) = (story.stages("one"), story.stages("two"));
