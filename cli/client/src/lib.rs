@@ -65,4 +65,5 @@ pub mod bundle;
 pub mod vault;
 pub mod restore;
 pub mod regroup;
+mod domain_moves;
 pub mod review;

@@ -12,7 +12,7 @@ use crate::{
     authority::Owned,
     confirm::{self, Answer},
     control::Control,
-    difference,
+    difference, domain_moves,
     failure::{Exit, Failure},
     folders,
     group::Group,
@@ -51,6 +51,7 @@ impl Review {
                 "this deploys the app {app}. To update your app {former} instead, add --name {former}"
             ));
         }
+        domain_moves::settle(control, tenant, project, existing.as_ref()).await?;
         let group = Box::pin(group_of(control, tenant, project, existing.as_mut())).await?;
         project.relate(existing.as_ref())?;
         if project.split()?.is_some_and(|it| !it.tiers().is_empty()) && group.is_none() {

@@ -53,6 +53,8 @@ fn an_app_whose_new_release_does_not_start_goes_on_with_the_one_before() {
     let good = demo.deploys(MANIFEST);
     assert_eq!(good.code, 0, "{}", good.err);
     assert_eq!(demo.serves(), [4]);
+    // Release 2 did not start, and the others equal this one.
+    demo.person.types(&["rollback", "exerciser"]).failed(4, &["no earlier release that started and differs", "--to"]);
 }
 
 #[test]
@@ -147,6 +149,17 @@ fn a_domain_is_served_at_once_and_no_other_tenant_gets_it_before_it_is_given_up(
         through(&demo.nodes()[0], DOMAIN, "PUT", "/here/ann").is_some()
     });
     eventually("all say who is there", || everywhere("ann"));
+
+    let staging = ["deploy", "visits/visits.toml", "--name", "staging", "--node", node];
+    let hosts_of_staging = || ann.asks(&["apps", "--node", node])[0]["hosts"].to_string();
+    let copied = ann.types(&staging);
+    assert!(copied.code == 0 && copied.err.contains("stays with visits"), "{}", copied.err);
+    assert!(everywhere("ann") && !hosts_of_staging().contains(DOMAIN));
+    let moved = ann.types(&[&staging[..], &["--move-domains"]].concat());
+    assert!(moved.code == 0 && moved.err.contains("moves the domain visits.example.org from visits"), "{}", moved.err);
+    eventually("the copy has it", || hosts_of_staging().contains(DOMAIN));
+    ann.asks(&["rollback", "staging", "--node", node]);
+    eventually("it is back", || everywhere("ann"));
 
     let refused = deploys_visits(&bob, node, &[DOMAIN]);
     assert_eq!(refused.code, 7, "{}", refused.err);

@@ -56,6 +56,9 @@ pub struct What {
     /// The container's HTTP port [default: the manifest's, or the image's only EXPOSE]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
+    /// With --name, take the manifest's domains even from another of your apps
+    #[arg(long)]
+    move_domains: bool,
 }
 
 /// Read and checked. Nothing is pulled or built yet.
@@ -67,6 +70,9 @@ pub struct Project {
     pub folder: Option<PathBuf>,
     /// The name that release 0.2.0 gave this site.
     pub former_name: Option<String>,
+    /// The name that `--name` replaced.
+    pub(crate) overridden_name: Option<String>,
+    pub(crate) may_move_domains: bool,
 }
 
 /// Where a project's settings come from.
@@ -145,6 +151,7 @@ impl What {
     pub fn read(&self, name: Option<&str>) -> Result<Project, Failure> {
         let (found, draft) = self.find()?;
         let mut given = if found.file.is_some() || draft.is_some() { Given::Manifest } else { Given::Nothing };
+        let overridden_name = name.map(|_| found.manifest.app.clone());
         let mut found = found.named(name)?;
         let is_unnamed_site =
             given == Given::Nothing && name.is_none() && matches!(found.manifest.source, Source::Site { .. });
@@ -156,7 +163,9 @@ impl What {
         }
         let folder = found.folder.join(".").canonicalize().ok().filter(|_| name.is_none() && self.image.is_none());
         let former_name = is_unnamed_site.then(|| naming::former_site_name(&self.path));
-        Ok(Project { bucket: found.bucket.take(), given, folder, former_name, parts: self.parts(found, draft)? })
+        let (bucket, may_move_domains) = (found.bucket.take(), self.move_domains);
+        let parts = self.parts(found, draft)?;
+        Ok(Project { parts, bucket, given, folder, former_name, overridden_name, may_move_domains })
     }
 
     fn parts(&self, mut found: Found, draft: Option<Draft>) -> Result<Parts, Failure> {
@@ -256,11 +265,19 @@ impl Project {
         manifest
     }
 
-    pub fn rename(&mut self, app: String) {
+    const fn manifest_mut(&mut self) -> &mut Manifest {
         let (Parts::Component(Package { manifest, .. })
         | Parts::Site(Found { manifest, .. })
         | Parts::Containers(manifest, _)) = &mut self.parts;
-        manifest.app = app;
+        manifest
+    }
+
+    pub fn rename(&mut self, app: String) {
+        self.manifest_mut().app = app;
+    }
+
+    pub(crate) fn drop_domain(&mut self, domain: &str) {
+        self.manifest_mut().domains.retain(|named| named != domain);
     }
 
     /// Rejects a site without a manifest that looks like source code or holds keys.

@@ -269,7 +269,8 @@ x-bocage:
     fn split() -> Split {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("compose.yaml"), SHOP).unwrap();
-        let project = What { path: folder.path().into(), image: None, port: None }.read(None).unwrap();
+        let what = What { path: folder.path().into(), image: None, port: None, move_domains: false };
+        let project = what.read(None).unwrap();
         let mut split = project.split().unwrap().unwrap();
         split.parts.iter_mut().skip(1).for_each(|it| it.app = it.services[0].clone());
         split
