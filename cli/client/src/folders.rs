@@ -5,10 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bocage_api::{
-    directory::{self, FILE},
-    durable::SERVICE_HOME,
-};
+use bocage_api::{directory::FILE, durable::SERVICE_HOME};
 use etcetera::BaseStrategy;
 
 use crate::failure::{Exit, Failure};
@@ -65,7 +62,8 @@ pub fn service_needs_sudo() -> bool {
 
 #[cfg(unix)]
 pub fn is_running(node: &Path) -> bool {
-    let socket = directory::fitting(&directory::socket_of(node));
+    use bocage_api::directory::{fitting, socket_of};
+    let socket = fitting(&socket_of(node));
     socket.and_then(|(socket, _directory)| std::os::unix::net::UnixStream::connect(socket)).is_ok()
 }
 
