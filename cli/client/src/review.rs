@@ -51,9 +51,10 @@ impl Review {
                 "this deploys the app {app}. To update your app {former} instead, add --name {former}"
             ));
         }
-        domain_moves::settle(control, tenant, project, existing.as_ref()).await?;
         let group = Box::pin(group_of(control, tenant, project, existing.as_mut())).await?;
         project.relate(existing.as_ref())?;
+        // Only now, because that reads a compose file's domains again.
+        domain_moves::settle(control, tenant, project, existing.as_ref()).await?;
         if project.split()?.is_some_and(|it| !it.tiers().is_empty()) && group.is_none() {
             project
                 .keep_whole(arrange::obstacle(control, tenant, &project.manifest().policy, existing.as_ref()).await?);

@@ -75,3 +75,17 @@ fn a_failover_stays_below_the_ceiling_but_a_lost_copy_is_replaced() {
     mesh.await_page((lost + 1) % 4, &host, "/", "one");
     await_event(&mesh, "price_rose", "an hour");
 }
+
+#[test]
+fn a_staging_copy_of_a_compose_file_leaves_the_domain_with_production() {
+    let (busybox, mesh) = (image("busybox"), Demo::isolated(3));
+    let web = format!("image: '{busybox}', ports: [80], stop_signal: SIGKILL");
+    mesh.has(
+        "compose.yaml",
+        format!("name: shop\nservices: {{web: {{{web}}}}}\nx-bocage: {{domains: [shop.example]}}"),
+    );
+    mesh.sh("bocage deploy");
+    let staging = mesh.tries("bocage deploy --name staging --strict");
+    assert!(staging.code == 0 && staging.err.contains("stays with shop"), "{}", staging.err);
+    assert!(!mesh.sh("bocage domains list staging").contains("shop.example"));
+}
