@@ -114,6 +114,22 @@ fn failed_deploys_leave_the_history_before_working_releases() {
 }
 
 #[test]
+fn failed_deploys_displace_at_most_three_of_ten_working_releases() {
+    let mut story = serving();
+    for _ in 2..=10 {
+        story.rolls_out(Intent::default(), |_| {});
+        story.serves();
+    }
+    for _ in 0..20 {
+        story.rolls_out(Intent::default(), larger);
+        story.fails(story.rollout());
+        story.serves();
+        let numbers: Vec<_> = story.state.description().releases.iter().map(|it| it.number).collect();
+        assert!((4..=10).all(|working| numbers.contains(&working)), "{numbers:?}");
+    }
+}
+
+#[test]
 fn a_first_release_that_never_started_is_marked_once_it_is_replaced() {
     for (starts, is_marked) in [(true, false), (false, true)] {
         let mut story = Story::of(3).by_the_newest_rules();
