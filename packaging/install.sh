@@ -4,7 +4,7 @@
 #   sh install.sh URL [DIRECTORY]    the default is ~/.local/bin
 #
 # The project's public key is in this file, so whoever gave you the file could have replaced it. To trust nobody else,
-# get the key from the project, and name its file in BOCAGE_RELEASE_KEY.
+# get this file from the project. BOCAGE_RELEASE_KEY names the file of another key.
 set -eu
 
 # scripts/release fills it in.
@@ -49,13 +49,14 @@ main() {
     trap 'rm -rf "$work"' EXIT
     trap 'exit 130' INT TERM HUP
 
-    key=${BOCAGE_RELEASE_KEY:-$work/key.pem}
+    key=${BOCAGE_RELEASE_KEY:-$work/key.pem} source=${BOCAGE_RELEASE_KEY:-this script}
     printf '%s\n' "$public_key" >"$work/key.pem"
-    grep -q 'PUBLIC KEY' "$key" || fail "there is no public key: use a release's install.sh, or set BOCAGE_RELEASE_KEY"
+    grep -qs 'PUBLIC KEY' "$key" ||
+        fail "$source has no public key: use a release's install.sh, or name the key's file in BOCAGE_RELEASE_KEY"
     fetch SHA256SUMS
     fetch SHA256SUMS.sig
     openssl dgst -sha256 -verify "$key" -signature "$work/SHA256SUMS.sig" "$work/SHA256SUMS" >/dev/null 2>&1 ||
-        fail "the release at $url is not signed by the project's key, so nothing was installed: tell your hoster"
+        fail "the release at $url is not signed by the project's key in $source, so nothing was installed: tell your hoster"
 
     listed=$(grep -E "^[0-9a-f]{64}  bocage-client-[0-9A-Za-z.+-]+-$wanted\.tar\.gz\$" "$work/SHA256SUMS" | tail -n 1)
     [ -n "$listed" ] || fail "the release at $url has no client for $wanted: build it from source"
@@ -71,7 +72,8 @@ main() {
     { mkdir -p "$directory" && cp "$work/$name" "$directory/.$name.new" && chmod 755 "$directory/.$name.new" &&
         mv -f "$directory/.$name.new" "$directory/$name"; } ||
         fail "cannot write to $directory: name another directory after the address"
-    echo "Installed $("$directory/$name" --version) as $directory/$name"
+    directory=$(CDPATH='' cd -- "$directory" && pwd)
+    echo "Installed $("$directory/$name" --version) as $directory/$name, signed by the key in $source"
     case :$PATH: in
     *:"$directory":*) ;;
     *) echo "Add it to your PATH: export PATH=\"$directory:\$PATH\"" ;;

@@ -127,6 +127,12 @@ pub async fn whole(
     timeout(within, Box::pin(answer)).await.unwrap_or(Err(Broken::Late(within)))
 }
 
+/// Whether a failure to reach this address may be a proxy's.
+pub(crate) fn may_use_proxy(address: &str) -> bool {
+    let is_set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
+    !is_loopback(address) && ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"].into_iter().any(is_set)
+}
+
 /// A proxy would take such an address for its own.
 fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
