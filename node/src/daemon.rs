@@ -49,7 +49,7 @@ use crate::{
     inbox::{self, Inlet},
     instances::Orders,
     leaving::{self, Leave},
-    network::Connections,
+    network::{Connections, tiers::Front},
     outbound::Outbound,
     public::{Public, Setup},
     runtime::{Compiler, Eventually, Logs, Read, State, WasmConfig, WasmRuntime},
@@ -315,7 +315,8 @@ impl Daemon {
         });
         driver.register_metrics(&mut registry);
 
-        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), workloads.instances.clone())
+        let front = Arc::new(Front::new(workloads.connections.clone()));
+        let entry = edge::Entry::new(me, node.clone(), mesh.clone(), front.clone())
             .with_limiter(edge::Limiter::new(hosting.edge.requests_per_second, hosting.edge.request_burst));
 
         // Before any request is served, so that no deploy is planned on an offer without the hoster's conditions.
@@ -328,8 +329,7 @@ impl Daemon {
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
         workloads.containers.serve_hairpins_at(&entry, leaving.clone());
-        let porch =
-            Arc::new(edge::Porch::new(me, workloads.instances.clone(), leaving.clone()).with_entry(entry.clone()));
+        let porch = Arc::new(edge::Porch::new(me, front, leaving.clone()).with_entry(entry.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
             me,

@@ -137,6 +137,7 @@ impl Eraser {
             host.logs.erase(cell);
             host.meters.erase(cell);
             logs::erase(&host.folder, cell)?;
+            crate::history::samples::files::erase(&host.folder, cell)?;
             contents.erase_snapshots(cell)?;
             for content in &unused {
                 contents.remove(*content)?;

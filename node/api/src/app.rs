@@ -330,7 +330,7 @@ impl AppStatus {
                     site: member.site.to_string(),
                     role: if member.votes { "voter" } else { "learner" }.to_owned(),
                     applied: progress(member.replica),
-                    why: member.why.clone(),
+                    why: crate::wording::reason(&member.why),
                     misplaced: member.is_misplaced(policy),
                     reachable: Some(view.reaches(member.node)),
                 })
@@ -418,7 +418,7 @@ fn instance(lease: &bocage_protocol::cell::LeaseInfo, view: &View<'_>) -> Instan
         release: lease.served.as_ref().map(|served| served.release),
         reason,
         generation: lease.generation,
-        why: lease.why.clone(),
+        why: crate::wording::reason(&lease.why),
         misplaced: !policy.allows(lease.jurisdiction),
         away: policy.is_away(lease.jurisdiction),
     }

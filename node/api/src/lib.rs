@@ -45,6 +45,7 @@ pub mod buckets;
 pub mod bucket_keys;
 pub mod bandwidth;
 pub mod traffic;
+pub mod samples;
 pub mod visits;
 pub mod node;
 pub mod roll;

@@ -17,6 +17,28 @@ pub const INFO: &str = "info";
 pub const WARNING: &str = "warning";
 pub const ERROR: &str = "error";
 
+/// Rewords the reason that a cell has stored for a later replica or instance. Its place is shown beside it.
+#[must_use]
+pub fn reason(stored: &str) -> String {
+    let Some((cause, _)) = stored.strip_suffix(" said yes").and_then(|rest| rest.split_once(": ")) else {
+        return stored.into();
+    };
+    if cause == "the cell wanted another instance" {
+        return "added to scale up, or in place of another instance".into();
+    } else if let Some(place) = cause.strip_prefix("a copy for reads in ") {
+        return format!("added as a read replica in {place}");
+    }
+    let (vote, evidence) = cause.split_once(", ").unwrap_or((cause, ""));
+    match evidence {
+        _ if vote == "a further vote" => "added to reach the number of voters".into(),
+        "whom most voters miss" => "replaces a voter that a quorum could not reach".into(),
+        "as the policy wants it" => "replaces a voter that did not fit the app's placement".into(),
+        "whose node drains" => "replaces a voter whose node was drained".into(),
+        "whose node is down" => "replaces a voter whose node was down".into(),
+        _ => format!("replaces a voter {evidence}"),
+    }
+}
+
 pub fn event(event: &history::Event) -> Event {
     let (kind, level, message) = match (&event.change, event.change.incident_kind()) {
         (Change::Noted { by, .. }, Some(kind)) => {
@@ -214,5 +236,21 @@ mod tests {
         let event = event(&history::Event { id: 1, time: Timestamp(1_500), change });
         assert_eq!(event.time, "1970-01-01T00:00:01.500Z");
         assert!(event.message.ends_with(":  [2J unpaid."), "{}", event.message);
+    }
+}
+
+#[cfg(test)]
+mod reason_tests {
+    #[test]
+    fn stored_reasons_are_reworded_and_the_planners_stay() {
+        for (stored, shown) in [
+            ("the cell wanted another instance: alder at paris in FR said yes", "added to scale up"),
+            ("a copy for reads in NZ: alder at auckland said yes", "added as a read replica in NZ"),
+            ("a further vote, as the policy wants it: a at b in FR said yes", "added to reach the number of voters"),
+            ("the vote of replica 2, whose disk was wiped: a at b in FR said yes", "replaces a voter whose disk was"),
+            ("FR: home is anywhere; the cheapest", "FR: home is anywhere; the cheapest"),
+        ] {
+            assert!(super::reason(stored).starts_with(shown), "{stored}");
+        }
     }
 }

@@ -55,6 +55,21 @@ pub struct PodSpec {
     pub edge_ports: std::collections::BTreeSet<u16>,
     /// Lowercase names that lead to services of other apps.
     pub links: std::collections::BTreeMap<String, crate::PrivateName>,
+    /// Set it only after [`Client::compare`](crate::Client::compare) has found changes: an older runner ignores it.
+    #[doc(hidden)]
+    pub update: Option<Update>,
+}
+
+/// Starts a pod within a running one, whose unchanged services it takes over when that one is stopped.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Update {
+    /// The running pod.
+    pub of: String,
+    /// The services that get HTTP requests by a route.
+    pub routed: std::collections::BTreeSet<String>,
+    /// The node has memory for old and new containers at once.
+    pub has_room: bool,
 }
 
 impl From<Launch> for PodSpec {
@@ -111,6 +126,12 @@ pub struct PodReport {
     /// What its running containers have written to block devices. Volumes are not among those.
     #[serde(default)]
     pub written_bytes: u64,
+    /// The same by service.
+    #[serde(default)]
+    pub written_bytes_by_service: std::collections::BTreeMap<String, u64>,
+    /// The services that have made way for an update.
+    #[serde(default)]
+    pub displaced: std::collections::BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

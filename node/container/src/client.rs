@@ -10,7 +10,7 @@ use std::{
 };
 
 use bocage_formats::fill;
-use bocage_workload::{Digest, Layer};
+use bocage_workload::{Digest, Layer, internal::Changes};
 use futures::stream::{self, BoxStream, StreamExt};
 use serde::de::DeserializeOwned;
 use tokio::{
@@ -116,7 +116,16 @@ impl Client {
         }
     }
 
-    /// The same for [`Self::rescue`].
+    /// What [`Self::launch`] would do with [`PodSpec::update`]. `None`: the release needs a pod of its own.
+    #[doc(hidden)]
+    pub async fn compare(&self, spec: PodSpec) -> Result<Option<Changes>> {
+        match self.call(Request::Compare(spec)).await {
+            Err(error) if error.message.starts_with(wire::UNKNOWN_REQUEST) => Ok(None),
+            result => result,
+        }
+    }
+
+    /// As [`Self::launch`], for [`Self::rescue`].
     pub async fn launch_rescue(&self, spec: PodSpec, exec: Exec) -> Result<UnixStream> {
         let stream = self.open(Request::LaunchRescue { spec: spec.clone(), exec: exec.clone() }).await?;
         match self.reply::<()>(&stream).await {
@@ -309,6 +318,7 @@ mod tests {
         assert_eq!(client.launch_rescue(spec.clone(), Exec::default()).await.unwrap_err().message, "rescue");
         spec.options.values.insert(bocage_workload::Value::Url);
         assert_eq!(client.launch(spec).await.unwrap_err().message, wire::UNKNOWN_REQUEST);
+        assert!(client.compare(PodSpec::default()).await.unwrap().is_none());
         assert!(client.accept_hairpin("p").await.unwrap().is_none());
         assert_eq!(client.report_named("p").await.unwrap_err().message, "list");
     }

@@ -18,6 +18,8 @@ mod layers;
 mod holder;
 mod host;
 
+#[doc(hidden)]
+pub use api::Update;
 pub use api::{
     Error, ErrorKind, Exec, Features, Info, Launch, Line, OutOfMemory, OutboundBytes, PodReport, PodSpec, PodStatus,
     Result, ScratchUse, ServiceReport, ServiceState, ServiceStatus,

@@ -14,6 +14,7 @@ use std::{
 };
 
 use bocage_task::{Interrupted, accept, try_blocking};
+use bocage_workload::internal::Changes;
 use futures::future::join_all;
 use serde::Serialize;
 use tokio::{
@@ -31,7 +32,9 @@ use crate::{
     layers::Layers,
     net::buckets::Backlog,
     pod::{
-        Pod, Purpose, Sandbox, admission, lifecycle,
+        Pod, Purpose, Sandbox, admission,
+        base::Base,
+        lifecycle::{self, Predecessor},
         session::{self, Session},
     },
     wire::{self, Request, ShortPath, UNKNOWN_REQUEST},
@@ -132,14 +135,14 @@ async fn pass_socket(
 /// The exit status, or `None` if the session broke off. After an error the client has had no reply yet.
 async fn run_command(pod: &Pod, exec: Exec, client: &mut UnixStream) -> Result<Option<u8>> {
     let sandbox = pod.sandbox()?;
-    let opened = pod.disconnect.run_until_cancelled(Session::open(&sandbox, exec)).await;
+    let opened = pod.base.disconnect.run_until_cancelled(Session::open(&sandbox, exec)).await;
     let session = opened.ok_or_else(|| pod.stopped())??;
     if reply(client, Ok(())).await.is_err() {
         return Ok(None);
     }
-    let status = pod.disconnect.run_until_cancelled(session.serve(client)).await.flatten();
+    let status = pod.base.disconnect.run_until_cancelled(session.serve(client)).await.flatten();
     // The pod's end kills the command, whose exit may be noticed first. That status is not the command's own.
-    Ok(status.filter(|_| !pod.disconnect.is_cancelled()))
+    Ok(status.filter(|_| !pod.base.disconnect.is_cancelled()))
 }
 
 async fn end_session(client: &mut UnixStream, outcome: Result<Option<u8>>) -> io::Result<()> {
@@ -186,9 +189,10 @@ impl Runner {
             Request::Resume(launch) => self.start(PodSpec { has_served: true, ..launch.into() }, &client).await,
             Request::Rescue { launch, exec } => self.rescue(launch.into(), exec, &mut client).await,
             Request::Launch(spec) => self.start(spec, &client).await,
+            Request::Compare(spec) => reply(&client, while_connected(&client, self.compare(spec)).await?).await,
             Request::LaunchRescue { spec, exec } => self.rescue(spec, exec, &mut client).await,
             Request::Stop { pod } => self.remove(&pod, |pod| pod.stop.cancel(), &client).await,
-            Request::Kill { pod } => self.remove(&pod, |pod| pod.kill.cancel(), &client).await,
+            Request::Kill { pod } => self.remove(&pod, |pod| pod.base.kill.cancel(), &client).await,
             Request::List => self.list("", &client).await,
             Request::ListNamed { prefix } => self.list(&prefix, &client).await,
             Request::Connect { pod, service, port } => {
@@ -210,9 +214,11 @@ impl Runner {
                 .await
             }
             Request::FollowLease { pod } => self.publish_lease(&pod, &client).await,
-            Request::AcceptPrivate { pod } => pass_socket(&client, self.accept(&pod, |it| &it.private.backlog)).await,
-            Request::Accept { pod } => pass_socket(&client, self.accept(&pod, |it| &it.buckets)).await,
-            Request::AcceptHairpin { pod } => pass_socket(&client, self.accept(&pod, |it| &it.hairpin.backlog)).await,
+            Request::AcceptPrivate { pod } => {
+                pass_socket(&client, self.accept(&pod, |it| &it.base.private.backlog)).await
+            }
+            Request::Accept { pod } => pass_socket(&client, self.accept(&pod, |it| &it.base.buckets)).await,
+            Request::AcceptHairpin { pod } => pass_socket(&client, self.accept(&pod, |it| &it.base.hairpins)).await,
             Request::SetHostnames { pod, hostnames } => {
                 reply(&client, self.find(&pod).map(|pod| pod.hairpin.set_hostnames(hostnames))).await
             }
@@ -220,7 +226,7 @@ impl Runner {
                 reply(&client, async { self.find(&pod)?.sandbox()?.holder.scratch_use().await }.await).await
             }
             Request::Meter { pod, bytes_per_second } => {
-                reply(&client, self.find(&pod).map(|pod| pod.meter.read(bytes_per_second))).await
+                reply(&client, self.find(&pod).map(|pod| pod.base.meter.read(bytes_per_second))).await
             }
             Request::Logs { pod } => while_connected(&client, self.logs(&pod, &client)).await?,
             Request::Exec { pod, exec } => self.exec(&pod, exec, &mut client).await,
@@ -287,6 +293,16 @@ impl Runner {
         {
             while_connected(client, old.gone.cancelled()).await.or_cannot("reach the client")?;
         }
+        let spec = admission::admit(spec)?;
+        let old = while_connected(client, self.predecessor(&spec)).await.or_cannot("reach the client")?;
+        if let (Some(update), None, Some(_)) = (&spec.update, &old, &spec.launch.volumes)
+            && self.find(&spec.launch.pod).is_err()
+            && let Ok(writer) = self.find(&update.of)
+        {
+            // Attaching the volumes again would fence it.
+            writer.stop.cancel();
+            while_connected(client, writer.gone.cancelled()).await.or_cannot("reach the client")?;
+        }
         let mut pod = Err(closing());
         // Under the table's lock, so that a shutdown sees every pod.
         self.pods.send_modify(|pods| match pods.get(&spec.launch.pod) {
@@ -297,11 +313,29 @@ impl Runner {
             Some(existing) if existing.owner == spec.launch.owner => pod = Ok(existing.clone()),
             Some(existing) => pod = Err(Error::app(format!("pod {} belongs to another owner", existing.name))),
             None => {
-                pod = admission::admit(spec).map(|spec| self.create(spec, purpose));
-                pods.extend(pod.iter().map(|pod| (pod.name.clone(), pod.clone())));
+                let created = self.create(spec, purpose, old);
+                pods.insert(created.name.clone(), created.clone());
+                pod = Ok(created);
             }
         });
         pod
+    }
+
+    async fn compare(&self, spec: PodSpec) -> Result<Option<Changes>> {
+        let Ok(begun) = self.find(&spec.launch.pod) else {
+            return Ok(self.predecessor(&admission::admit(spec)?).await.map(|(_, changes)| changes));
+        };
+        Ok(begun.changes.clone())
+    }
+
+    /// The pod that a new one can update, once that has no other relative.
+    async fn predecessor(&self, spec: &PodSpec) -> Option<Predecessor> {
+        let update = spec.update.as_ref().filter(|_| self.find(&spec.launch.pod).is_err())?;
+        let old = self.find(&update.of).ok()?;
+        old.until_alone().await;
+        let sandbox = old.sandbox().ok()?;
+        let changes = sandbox.compare(spec, update).await?;
+        Some((sandbox, changes))
     }
 
     async fn started(&self, pod: &Pod, client: &UnixStream) -> Result<()> {
@@ -309,12 +343,18 @@ impl Runner {
         started.map_err(|error| if self.closing.is_cancelled() { closing() } else { error })
     }
 
-    fn create(self: &Arc<Self>, spec: PodSpec, purpose: Purpose) -> Arc<Pod> {
+    fn create(self: &Arc<Self>, spec: PodSpec, purpose: Purpose, old: Option<Predecessor>) -> Arc<Pod> {
         let prefix = format!("{}{}-", self.cgroups.prefix(), self.pods_created.fetch_add(1, Ordering::Relaxed));
-        let created = Arc::new(Pod::new(&spec, purpose, prefix));
+        let base = old.as_ref().map_or_else(|| Arc::new(Base::new(prefix)), |(old, _)| old.pod.base.clone());
+        let mut created = Pod::new(&spec, purpose, base);
+        if let Some((old, changes)) = &old {
+            created.relate(&old.pod);
+            created.changes = Some(changes.clone());
+        }
+        let created = Arc::new(created);
         let (runner, pod) = (self.clone(), created.clone());
         tokio::spawn(async move {
-            lifecycle::run(&runner, &pod, spec).await;
+            lifecycle::run(&runner, &pod, spec, old).await;
             runner.pods.send_modify(|pods| _ = pods.remove(&pod.name));
             pod.log.close();
             pod.gone.cancel();
@@ -332,7 +372,7 @@ impl Runner {
 
     async fn accept<T>(&self, name: &str, backlog: fn(&Pod) -> &Backlog<T>) -> Result<(OwnedFd, T)> {
         let pod = self.find(name)?;
-        pod.disconnect.run_until_cancelled(backlog(&pod).accept()).await.ok_or_else(|| pod.stopped())?
+        pod.gone.run_until_cancelled(backlog(&pod).accept()).await.ok_or_else(|| pod.stopped())?
     }
 
     async fn connect(
@@ -346,14 +386,14 @@ impl Runner {
     /// Fails as soon as the pod is disconnected.
     async fn in_sandbox<T>(&self, name: &str, work: impl AsyncFnOnce(Arc<Sandbox>) -> Result<T>) -> Result<T> {
         let pod = self.find(name)?;
-        pod.disconnect.run_until_cancelled(work(pod.sandbox()?)).await.ok_or_else(|| pod.stopped())?
+        pod.base.disconnect.run_until_cancelled(work(pod.sandbox()?)).await.ok_or_else(|| pod.stopped())?
     }
 
     /// It sends no errors: the end of the stream revokes the lease.
     async fn publish_lease(&self, name: &str, client: &UnixStream) -> io::Result<()> {
         let Ok(pod) = self.find(name) else { return Ok(()) };
         let Ok(lease) = pod.sandbox().map(|it| it.lease.clone()) else { return Ok(()) };
-        while_connected(client, pod.disconnect.run_until_cancelled(lease.publish(client))).await.map(drop)
+        while_connected(client, pod.base.disconnect.run_until_cancelled(lease.publish(client))).await.map(drop)
     }
 
     async fn logs(&self, name: &str, client: &UnixStream) -> io::Result<()> {
@@ -387,7 +427,7 @@ impl Runner {
         let stop = |pod: Arc<Pod>| async move {
             pod.stop.cancel();
             if timeout(pod.stop_time, pod.gone.cancelled()).await.is_err() {
-                pod.kill.cancel();
+                pod.base.kill.cancel();
                 pod.gone.cancelled().await;
             }
         };

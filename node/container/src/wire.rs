@@ -43,6 +43,7 @@ pub(crate) enum Request {
     Resume(Launch),
     Rescue { launch: Launch, exec: Exec },
     Launch(PodSpec),
+    Compare(PodSpec),
     LaunchRescue { spec: PodSpec, exec: Exec },
     Stop { pod: String },
     Kill { pod: String },

@@ -32,6 +32,7 @@ use crate::{
     local,
     metrics::Metrics,
     problem::{problem, with_status},
+    standby::{self, STANDBY},
     tls::Secured,
     upload::Upload,
     websocket,
@@ -238,7 +239,7 @@ impl Entry {
 
         let started = Instant::now();
         let mut last: Option<Response<Body>> = None;
-        let mut is_overloaded = false;
+        let (mut is_overloaded, mut may_try_standby) = (false, true);
         next_turn().await;
         loop {
             let newest = self.node.table();
@@ -252,7 +253,17 @@ impl Entry {
             let http = policy(known);
             let repeatable = parts.method.is_idempotent() || (http.retry_keyed && is_keyed());
             let facts = RequestFacts { host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
-            let decision = table.decide_by_load(&facts, &attempt, |instance| self.busy_requests(instance));
+            let mut decision = table.decide_by_load(&facts, &attempt, |instance| self.busy_requests(instance));
+            // If the standby declines, the request must still be whole.
+            if matches!(decision, Decision::Hold { .. } | Decision::Refresh)
+                && !is_overloaded
+                && body.can_repeat()
+                && std::mem::take(&mut may_try_standby)
+                && let Some(target) =
+                    known.and_then(|route| standby::choose(route, self.me, |it| self.forwarder.is_linked(it)))
+            {
+                decision = Decision::Go(target);
+            }
             attempt.follows(&decision);
             match decision {
                 // A connection carries only the requests of the app whose key protects it.
@@ -288,6 +299,7 @@ impl Entry {
                                 None => response,
                             };
                         }
+                        Tried::Failed { perhaps_done: false, .. } if target.instance.number == STANDBY => {}
                         Tried::Failed { perhaps_done, mut why } => {
                             is_overloaded |= why.headers_mut().remove(headers::BUSY).is_some();
                             attempt.tried.push(target.instance);

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use bocage_node_core::runtime::Activity;
 use bocage_protocol::{
+    id::NodeId,
     refusal::{Code, Refusal},
     route::Target,
 };
@@ -32,6 +33,10 @@ pub(super) struct Forwarder {
 impl Forwarder {
     pub(super) fn new(peers: impl Peers) -> Self {
         Self { peers: Box::new(peers), pool: Pool::default(), spool: Spool::default() }
+    }
+
+    pub(super) fn is_linked(&self, peer: NodeId) -> bool {
+        self.peers.is_linked(peer)
     }
 
     /// Resolves with the response head.

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! The edge executes what `bocage_protocol::route` decides; a retry, a wait, a refusal is never its own idea.
+//! Before a request first waits, it is offered to a `standby`.
 mod tls;
 mod hairpin;
 mod entry;
@@ -19,6 +20,7 @@ mod upload;
 mod proxy;
 mod limiter;
 mod load;
+mod standby;
 mod forward;
 mod pool;
 mod multiplex;
@@ -68,6 +70,7 @@ pub use porch::Porch;
 pub use portal::Portal;
 pub use problem::{BodyInterrupted, problem};
 pub use proxy::TrustedProxy;
+pub use standby::STANDBY;
 pub use storage::{Directed, Storage};
 pub use tls::{TlsEdge, Unnamed};
 pub use upstream::Upstream;

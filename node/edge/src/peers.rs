@@ -21,6 +21,11 @@ pub trait Peers: Send + Sync + 'static {
         false
     }
 
+    /// Whether the link to the peer is up.
+    fn is_linked(&self, _peer: NodeId) -> bool {
+        false
+    }
+
     /// Probes the link often while the guard lives, so that a dead peer is detected quickly.
     fn probe(&self, peer: NodeId) -> Box<dyn Send>;
 }

@@ -122,6 +122,13 @@ impl Upstream {
         self.room.clone().try_acquire_owned().ok()
     }
 
+    /// Whether a request is in flight.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        self.room.available_permits() < REQUESTS_MAX as usize
+    }
+
     /// Refuses new requests, and waits for those in flight.
     pub async fn drain(&self, within: Duration) {
         self.is_draining.store(true, Relaxed);

@@ -25,6 +25,7 @@ pub(crate) struct Host {
     pub(crate) trees: Arc<Trees>,
     pub(crate) logs: Arc<Logs>,
     pub(crate) meters: Arc<Meters>,
+    pub(crate) samples: super::samples::Backlog,
     /// What the hoster allows. The offer lists those of its capabilities that no driver reports as missing.
     pub(crate) conditions: watch::Sender<Admission>,
     pub(crate) denylist: watch::Sender<bocage_edge::Denylist>,
@@ -52,6 +53,7 @@ impl Host {
             directives: Directives::open(folder.join("directives")),
             peers: Peers::default(),
             links: Links::default(),
+            samples: super::samples::Backlog::default(),
             meters: Arc::default(),
             operator,
             apps,

@@ -4,6 +4,7 @@
 
 mod control;
 pub(crate) mod cron;
+mod samples;
 mod host;
 pub(crate) mod booking;
 mod links;

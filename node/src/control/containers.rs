@@ -24,6 +24,7 @@ use crate::{
     workloads::container::{
         pod::Pod,
         rescue::{Rescue, until_over},
+        update::spare_memory_bytes,
     },
 };
 
@@ -31,13 +32,14 @@ use crate::{
 const LISTEN_MAX: Duration = Duration::from_secs(5);
 
 #[derive(OpenApi)]
-#[openapi(paths(services, settled, exec, rescue, connect, download))]
+#[openapi(paths(services, settled, spare_memory, exec, rescue, connect, download))]
 pub(super) struct Api;
 
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/v1/cells/{cell}/nodes/{node}/services", get(services))
         .route("/v1/cells/{cell}/nodes/{node}/settled", get(settled))
+        .route("/v1/cells/{cell}/nodes/{node}/spare-memory", get(spare_memory))
         .route("/v1/cells/{cell}/nodes/{node}/exec", post(exec))
         .route("/v1/cells/{cell}/nodes/{node}/rescue", post(rescue))
         .route("/v1/cells/{cell}/nodes/{node}/connect", post(connect))
@@ -85,6 +87,14 @@ async fn settled(local: Local, app: App) -> Json<bool> {
     Json(app.is_some_and(|app| {
         app.leases.iter().any(|it| local.instances.is_settled(it.instance, app.secrets.key_generation))
     }))
+}
+
+/// The bytes of memory that a node has for starting a service beside its old self.
+#[utoipa::path(get, path = "/v1/cells/{cell}/nodes/{node}/spare-memory",
+    params(("cell" = String, Path), ("node" = String, Path)),
+    responses((status = 200, body = u64)))]
+async fn spare_memory(local: Local, _: App) -> Json<u64> {
+    Json(spare_memory_bytes(&local.host).await)
 }
 
 /// Run a command in a container. The body is JSON with `command`, and optionally `service`, `user` and `tty`.

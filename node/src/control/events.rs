@@ -74,7 +74,7 @@ pub(super) async fn to_voter(
     must_be_tenant(known, app.tenant)?;
     check_rules(&app)?;
     if !request.headers().contains_key(AUTHORIZATION) {
-        let fix = "sign the request with the tenant's key, or use the socket of a voter that `bocage status` lists";
+        let fix = "sign the request with the tenant's key, or use the socket of a voter that `bocage status -v` lists";
         return Err(no(Code::Unauthorised, format!("this node is not one of the voters of {}: {fix}", app.app)));
     }
     let unreachable = || no(Code::Unreachable, "none of the app's voters answered: try again");

@@ -57,7 +57,7 @@ pub(super) async fn to_member(
         }
         let detail = format!(
             "this node does not host {}, so reading its data requires the tenant's signature: upgrade the bocage CLI, \
-             or use a node that `bocage status` lists",
+             or use a node that `bocage status -v` lists",
             app.app
         );
         return Err(no(Code::Unauthorised, detail));

@@ -36,6 +36,7 @@ pub mod sovereignty;
 mod routes;
 mod containers;
 mod traffic;
+mod samples;
 pub mod trees;
 pub(crate) mod operations;
 pub mod tunnel;

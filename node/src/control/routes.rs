@@ -127,6 +127,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::bucket_snapshots::Api::openapi(),
         super::rollout::Api::openapi(),
         super::traffic::Api::openapi(),
+        super::samples::Api::openapi(),
         super::backups::Api::openapi(),
         super::parts::Api::openapi(),
         super::operations::Api::openapi(),
@@ -165,6 +166,7 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .merge(super::deleted_volumes::routes())
         .merge(volumes::routes())
         .merge(super::traffic::routes())
+        .merge(super::samples::routes())
         .merge(super::parts::routes())
         .merge(super::operations::member_routes())
         .merge(super::reseal::routes())
@@ -261,6 +263,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route(crate::billing::PEER_PATH, post(billing::from_peer))
         .route(crate::contracts::PEER_PATH, post(contracts::from_peer))
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
+        .merge(super::samples::peer_routes())
         .route(crate::customers::reports::PEER_PATH, post(super::customers::for_peer))
         .route(crate::apps::possession::PEER_PATH, post(trees::exchange_proofs))
         .route(crate::backups::operation::PEER_PATH, post(super::operations::copy_for_peer))

@@ -72,7 +72,11 @@ fn least_role(method: &str, route: &[&str]) -> Option<TokenRole> {
         (
             "GET",
             ["logs" | "events" | "last-status" | "evidence" | "authority" | "whatif" | "operators"]
-            | ["nodes", _, "services" | "settled" | "traffic" | "transfer" | "access-log" | "volumes"]
+            | [
+                "nodes",
+                _,
+                "services" | "settled" | "spare-memory" | "traffic" | "transfer" | "samples" | "access-log" | "volumes",
+            ]
             | ["nodes", _, "volumes", "deleted"],
         ) => Some(Viewer),
         // They are encrypted, and a restart commits them again.

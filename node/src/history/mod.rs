@@ -1,4 +1,4 @@
-//! What happened to an app: its events, health, logs and the evidence of where it was held.
+//! What happened to an app: its events, health, logs, metrics and the evidence of where it was held.
 //!
 //! The cell derives most events itself. `witness` and `crashes` add what only a daemon sees, and `webhook` delivers
 //! them. `bocage_api` words them and judges health.
@@ -7,6 +7,7 @@ mod crashes;
 pub mod logs;
 pub(crate) mod visits;
 pub(crate) mod log_copies;
+pub(crate) mod samples;
 pub(crate) mod webhook;
 mod witness;
 mod recorder;
@@ -45,6 +46,7 @@ pub(crate) async fn run(workloads: Arc<Workloads>, outbound: Arc<Outbound>) {
         crashes::run(host, &workloads.containers),
         webhook::run(host, outbound),
         visits::run(host),
+        samples::run(&workloads),
         logs::run(host, &host.logs)
     );
 }

@@ -40,6 +40,7 @@ pub(crate) trait Driver: Send + Sync {
         self: Arc<Self>,
         app: &Arc<Description>,
         start: &Start,
+        serving: Option<&dyn Running>,
         is_running: bool,
     ) -> Result<Box<dyn Prepared>, Failed>;
 
@@ -91,11 +92,26 @@ pub(crate) trait Driver: Send + Sync {
 /// A release that is ready to start. The last one that started is kept, to start it again if it stops.
 #[async_trait]
 pub(crate) trait Prepared: Send + Sync {
+    fn takeover(&self) -> Takeover {
+        Takeover::Beside
+    }
+
     /// Returns once it can take requests.
     async fn start(&mut self) -> Result<Arc<dyn Running>, Failed>;
 
     /// Called once, after the release has been reported as started.
     async fn confirm(&self) {}
+}
+
+/// What the release that serves does while the next one starts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Takeover {
+    /// It goes on serving.
+    Beside,
+    /// It gets no requests, but serves again if the start fails.
+    Paused,
+    /// It stops first.
+    AfterStop,
 }
 
 /// A release that serves.
@@ -150,6 +166,9 @@ pub(crate) trait Running: Any + Send + Sync {
     async fn execute(&self, _job: &Job, _output: &mut Output<'_>) -> Result<(), BoxError> {
         Err("only containers can run a command".into())
     }
+
+    /// Resolves when it has no request in flight. It may get more afterwards.
+    async fn idle(&self) {}
 
     /// Resolves if it stops by itself.
     async fn ended(&self) {

@@ -72,12 +72,19 @@ enum Serving {
     Nothing,
     /// Requests wait while the instance is parked or restarts.
     Held,
+    /// Requests wait while an update restarts something that they need.
+    Paused(Arc<dyn Running>),
     Running(Arc<dyn Running>),
 }
 
 impl Serving {
     fn running(&self) -> Option<Arc<dyn Running>> {
         if let Self::Running(running) = self { Some(running.clone()) } else { None }
+    }
+
+    /// Even if it gets no requests at the moment.
+    fn started(&self) -> Option<Arc<dyn Running>> {
+        if let Self::Running(running) | Self::Paused(running) = self { Some(running.clone()) } else { None }
     }
 }
 
@@ -113,6 +120,11 @@ impl Instances {
         Some(activator.enter().await)
     }
 
+    /// Whether it would take a request without a wait.
+    pub(crate) fn is_serving(&self, instance: InstanceId) -> bool {
+        lock(&self.slots).get(&instance).is_some_and(|slot| matches!(*slot.serving.borrow(), Serving::Running(_)))
+    }
+
     pub(crate) fn is_supervised(&self, instance: InstanceId) -> bool {
         lock(&self.slots).contains_key(&instance)
     }
@@ -137,7 +149,7 @@ impl Instances {
 
     pub(crate) async fn running(&self, instance: InstanceId) -> Option<Arc<dyn Running>> {
         let mut serving = lock(&self.slots).get(&instance)?.serving.clone();
-        serving.wait_for(|it| !matches!(it, Serving::Held)).await.ok()?.running()
+        serving.wait_for(|it| !matches!(it, Serving::Held | Serving::Paused(_))).await.ok()?.running()
     }
 
     /// Starts an instance, or rolls it to a new release.

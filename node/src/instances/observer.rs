@@ -53,10 +53,9 @@ impl Instances {
         let mut seen = lock(&activator.vitals).observation(Instant::now());
         let trouble = lock(&self.slots).get(&instance).and_then(|slot| match &*slot.serving.borrow() {
             Serving::Running(running) => running.trouble(),
-            Serving::Held if !activator.is_parked() || seen.starting.is_some() => {
-                Some(Trouble::new(Severity::Starting, "an instance is restarting"))
-            }
-            Serving::Held | Serving::Nothing => None,
+            Serving::Held if activator.is_parked() && seen.starting.is_none() => None,
+            Serving::Held | Serving::Paused(_) => Some(Trouble::new(Severity::Starting, "an instance is restarting")),
+            Serving::Nothing => None,
         });
         seen.trouble = trouble.or(seen.trouble);
         Some(seen)

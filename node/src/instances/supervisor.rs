@@ -1,7 +1,7 @@
 //! Keeps one instance on the release that the state machine orders.
 //!
-//! A new release starts beside the old one and takes over once it is healthy. If the old one had to stop first, because
-//! it has volumes or was parked, requests wait. When the new one fails, the cell orders the old one again.
+//! A new release starts beside the old one and takes over once it is healthy. If the old one, or a part of it that
+//! requests need, has to stop first, requests wait. When the new one fails, the cell orders the old one again.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -12,20 +12,23 @@ use bocage_protocol::{
     io::{Input, InstanceChange, Start},
 };
 use bocage_task::lock;
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 use super::{
     Serving, Wanted,
     activator::Activator,
     allowance::Allowance,
-    driver::{Driver, Drivers, Failed, Prepared, Running},
+    driver::{Driver, Drivers, Failed, Prepared, Running, Takeover},
     starts::{Starts, Urgency},
 };
 use crate::apps::Host;
 
 /// Requests to a replaced release get this long to finish.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
-/// The same where the successor is waiting for its volumes.
+/// The same where the successor is waiting for that.
 const WRITER_DRAIN_MAX: Duration = Duration::from_secs(3);
 
 /// After a failed start, requests wait this long for the cell to order the previous release.
@@ -176,6 +179,7 @@ impl Supervisor {
         }
         lock(&self.activator.vitals).begin_start(Revision::new(release, start.secrets.key_generation));
         let result = self.roll(start).await;
+        self.resume();
         let has_started = result.is_ok();
         self.end_start(has_started);
         match result {
@@ -226,12 +230,16 @@ impl Supervisor {
         self.has_volumes = app.policy.has_volumes();
         self.allowance.check_update(&self.host, &app, start).await.map_err(Failed::host)?;
         self.stop_strays(Some(start)).await;
+        // A cancelled start may have left it paused.
+        self.resume();
 
         let is_running = self.running().is_some_and(|it| it.satisfies(start) && it.is_outdated(&app) != Some(true));
-        let mut prepared = driver.prepare(&app, start, is_running).await?;
+        let mut prepared = driver.prepare(&app, start, self.running().as_deref(), is_running).await?;
         if !is_running {
-            if self.has_volumes {
-                self.switch(Serving::Held);
+            match prepared.takeover() {
+                Takeover::Beside => {}
+                Takeover::Paused => self.pause().await,
+                Takeover::AfterStop => self.switch(Serving::Held),
             }
             let running = match kind {
                 Kind::Container => self.starts.run(Urgency::of(&app, self.running().is_some()), prepared.start()).await,
@@ -255,13 +263,29 @@ impl Supervisor {
     }
 
     fn running(&self) -> Option<Arc<dyn Running>> {
-        self.serving.borrow().running()
+        self.serving.borrow().started()
+    }
+
+    async fn pause(&self) {
+        if let Some(running) = self.running() {
+            self.serving.send_replace(Serving::Paused(running.clone()));
+            let _ = timeout(WRITER_DRAIN_MAX, running.idle()).await;
+        }
+    }
+
+    fn resume(&self) {
+        self.serving.send_if_modified(|serving| {
+            let Serving::Paused(running) = serving else { return false };
+            *serving = Serving::Running(running.clone());
+            true
+        });
     }
 
     fn switch(&self, to: Serving) {
         lock(&self.activator.vitals).recover();
-        if let Serving::Running(old) = self.serving.send_replace(to) {
-            old.retire(if self.has_volumes { WRITER_DRAIN_MAX } else { DRAIN_MAX });
+        let is_awaited = self.has_volumes && !matches!(to, Serving::Running(_));
+        if let Some(old) = self.serving.send_replace(to).started() {
+            old.retire(if is_awaited { WRITER_DRAIN_MAX } else { DRAIN_MAX });
         }
     }
 

@@ -1,8 +1,12 @@
-//! Checks that a node really runs the instance that it connects for.
+//! Checks that a node really runs the instance that it connects for, or is a voter of that app.
 
 use std::{sync::Arc, time::Duration};
 
-use bocage_protocol::id::{InstanceId, NodeId};
+use bocage_edge::STANDBY;
+use bocage_protocol::{
+    id::{InstanceId, NodeId},
+    route::AppRoute,
+};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -65,6 +69,15 @@ impl Connections {
         }
     }
 
+    /// The route comes first, because the cell is probably electing a leader.
+    async fn votes(&self, route: &AppRoute, node: NodeId) -> bool {
+        if !route.voters.is_empty() {
+            return route.voters.contains(&node);
+        }
+        let app = timeout(LEASE_CHECK_MAX, self.host.apps.current(route.cell)).await.ok().flatten();
+        app.is_some_and(|app| app.voters().any(|voter| voter == node))
+    }
+
     /// Without a quorum of the caller's cell the last known state decides, so that a partition stops no app.
     async fn holds(self: Arc<Self>, claim: Claim, last: Option<Lease>) -> Option<Lease> {
         let Some(route) = self.find(&claim.host).await else { return last.map(Lease::ended) };
@@ -72,6 +85,9 @@ impl Connections {
             // The app may have been created again, and this node's route may be the older one.
             let _ = self.resolve(&claim.host, LEASE_CHECK_MAX).await;
             return last.map(Lease::ended);
+        }
+        if claim.instance.number == STANDBY {
+            return self.votes(&route, claim.node).await.then_some(Lease::Held).or(last.map(Lease::ended));
         }
         let claimed = (claim.instance, claim.node);
         match timeout(LEASE_CHECK_MAX, self.host.apps.current(route.cell)).await {

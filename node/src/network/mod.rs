@@ -5,7 +5,7 @@
 //! ```
 //!
 //! `private` is the use of them between a tenant's apps, and `callers` checks the lease of such a client.
-//! `public` is their use by clients on the internet.
+//! `public` is their use by clients on the internet, and `tiers` by an app's voters while it has no instance.
 
 mod open;
 mod accept;
@@ -18,6 +18,7 @@ pub(crate) mod private;
 mod callers;
 pub(crate) mod public;
 mod web;
+pub(crate) mod tiers;
 
 use std::sync::Arc;
 

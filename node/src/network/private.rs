@@ -16,7 +16,7 @@ use bocage_protocol::{
 use bocage_task::lock;
 use serde::{Deserialize, Serialize};
 
-use super::{Connections, Declined, Purpose, callers::Claim, pump::pump, sessions::Incoming};
+use super::{Connections, Declined, Purpose, callers::Claim, open::Opened, pump::pump, sessions::Incoming};
 use crate::{
     runtime::{LogLine, LogSink as _, Stream},
     settings::wall,
@@ -57,17 +57,14 @@ impl Client {
 
     /// Returns when the connection has ended. A failure to open it goes to the caller's log.
     pub(crate) async fn connect(self: Arc<Self>, socket: impl PeerStream, name: PrivateName, port: u16) {
-        let (connections, InstanceId { cell, number }) = (&self.connections, self.instance);
-        let call = Call { app: self.app.clone(), cell, number, to: Endpoint::new(name.service.clone(), port) };
-        let host = host_of(&name.app, self.tenant, &connections.zone);
-        match connections.open(&host, cell, Purpose::Private(call)).await {
-            Ok(opened) => {
-                let meter = (!opened.target.local).then(|| connections.host.meters.of(cell));
-                connections.carry(socket, opened, meter.as_deref(), IDLE_MAX).await;
+        let to = Endpoint::new(name.service.clone(), port);
+        match self.connections.call(self.tenant, &self.app, self.instance, &name.app, to).await {
+            Ok(accepted) => accepted.carry(socket).await,
+            Err(declined) => {
+                let host = host_of(&name.app, self.tenant, &self.connections.zone);
+                let text = format!("bocage: connection to {name}:{port} failed: {declined}");
+                self.log(text.replace(&host, &name.to_string()));
             }
-            Err(declined) => self.log(
-                format!("bocage: connection to {name}:{port} failed: {declined}").replace(&host, &name.to_string()),
-            ),
         }
     }
 
@@ -88,7 +85,36 @@ impl Client {
     }
 }
 
+/// A call that its target has accepted.
+pub(super) struct Accepted {
+    connections: Arc<Connections>,
+    opened: Opened,
+    caller: CellId,
+}
+
+impl Accepted {
+    /// Returns when the connection has ended.
+    pub(super) async fn carry(self, socket: impl PeerStream) {
+        let meter = (!self.opened.target.local).then(|| self.connections.host.meters.of(self.caller));
+        self.connections.carry(socket, self.opened, meter.as_deref(), IDLE_MAX).await;
+    }
+}
+
 impl Connections {
+    /// Connects an instance of the tenant's `app` to its app `target`.
+    pub(super) async fn call(
+        self: &Arc<Self>,
+        tenant: TenantId,
+        app: &str,
+        InstanceId { cell, number }: InstanceId,
+        target: &str,
+        to: Endpoint,
+    ) -> Result<Accepted, Declined> {
+        let call = Call { app: app.into(), cell, number, to };
+        let opened = self.open(&host_of(target, tenant, &self.zone), cell, Purpose::Private(call)).await?;
+        Ok(Accepted { connections: self.clone(), opened, caller: cell })
+    }
+
     pub(super) async fn accept_private(
         self: &Arc<Self>,
         app: &Description,

@@ -68,6 +68,18 @@ impl Traffic {
         }
     }
 
+    /// The requests of each app that had any in a period of the last hour.
+    pub(crate) fn between(&self, from_ms: u64, until_ms: u64) -> BTreeMap<CellId, TrafficSample> {
+        let mut sums = BTreeMap::<_, TrafficSample>::new();
+        for (cell, [recent, _]) in lock(&self.0).iter() {
+            let newest_first = recent.iter().rev().take_while(|sample| sample.time_ms >= from_ms);
+            for sample in newest_first.filter(|sample| sample.time_ms < until_ms) {
+                sums.entry(*cell).or_default().merge(sample);
+            }
+        }
+        sums
+    }
+
     pub(crate) fn read(&self, cell: CellId, now_ms: u64, window: Duration) -> Vec<TrafficSample> {
         let apps = lock(&self.0);
         let samples = apps.get(&cell).into_iter().flat_map(|tiers| &tiers[tier(window)]);

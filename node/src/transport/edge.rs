@@ -29,6 +29,10 @@ impl Peers for Mesh {
         self.over(peer) == Some(Over::Tcp)
     }
 
+    fn is_linked(&self, peer: NodeId) -> bool {
+        self.is_up(peer)
+    }
+
     fn probe(&self, peer: NodeId) -> Box<dyn Send> {
         Box::new(self.watch(peer))
     }

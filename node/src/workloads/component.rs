@@ -72,6 +72,7 @@ impl Driver for Components {
         self: Arc<Self>,
         app: &Arc<Description>,
         start: &Start,
+        _: Option<&dyn Running>,
         _: bool,
     ) -> Result<Box<dyn Prepared>, Failed> {
         let (mut secrets, mut start) = (open_secrets(start, &self.host.apps.keys)?, start.clone());

@@ -49,6 +49,7 @@ impl Driver for Sites {
         self: Arc<Self>,
         app: &Arc<Description>,
         start: &Start,
+        _: Option<&dyn Running>,
         _: bool,
     ) -> Result<Box<dyn Prepared>, Failed> {
         let root = self.host.trees.tree(start.tenant, &start.workload).await?.root();

@@ -110,6 +110,7 @@ pub(crate) async fn handle(service: Arc<Shared>, mut stream: UnixStream) -> io::
             answer(stream, async { Ok(()) }).await
         }
         Call::WrittenBytes => answer(stream, async { Ok(service.written_bytes()) }).await,
+        Call::SyncTotals => answer(stream, async { Ok(service.sync_totals()) }).await,
         Call::IsFetchingHistory(group) => {
             answer(stream, async { Ok(service.group(group)?.is_fetching_history()) }).await
         }

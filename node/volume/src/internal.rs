@@ -1,6 +1,7 @@
 //! For Bocage's own crates. These items are outside the promise of compatibility.
 use bocage_task::internal::agreed::Reading;
 
+pub use crate::syncs::SyncTotals;
 use crate::{Client, Export, GroupId, Guard, Result, socket::Call};
 
 /// The groups of one tenant get one share of a node's disk and links between them.
@@ -21,6 +22,11 @@ pub async fn is_fetching_history(client: &Client, group: GroupId) -> Result<bool
 /// What each group has appended to its log since the service started.
 pub async fn written_bytes(client: &Client) -> Result<Vec<(GroupId, u64)>> {
     client.call(Call::WrittenBytes).await
+}
+
+/// How often and how long each group's writer has waited for a commit.
+pub async fn sync_totals(client: &Client) -> Result<Vec<(GroupId, SyncTotals)>> {
+    client.call(Call::SyncTotals).await
 }
 
 /// The service has no network, so it learns from its daemon whether the machine's clock is right.

@@ -24,6 +24,7 @@ mod aside;
 mod replica;
 mod batch;
 mod store;
+mod syncs;
 mod overlay;
 mod fs;
 #[cfg(feature = "fuse")]

@@ -35,6 +35,7 @@ const LINGER: Duration = Duration::from_millis(25);
 pub(crate) struct Overlay {
     pub stream: u64,
     pub store: Arc<Store>,
+    pub syncs: Arc<crate::syncs::Syncs>,
     /// Makes the group's thread call `seal`.
     wake: Box<dyn Fn() + Send + Sync>,
     /// The boot time at which the lease ends, or `None` once the stream is closed. Never held during I/O.
@@ -86,6 +87,7 @@ impl Overlay {
         Self {
             stream,
             store,
+            syncs: Arc::default(),
             wake,
             lease: Mutex::new(Some(Duration::ZERO)),
             state: Mutex::default(),

@@ -229,6 +229,10 @@ impl Shared {
         lock(&self.groups).iter().map(|(id, group)| (*id, group.written_bytes())).collect()
     }
 
+    pub(crate) fn sync_totals(&self) -> Vec<(GroupId, crate::syncs::SyncTotals)> {
+        lock(&self.groups).iter().map(|(id, group)| (*id, group.syncs.totals())).collect()
+    }
+
     pub(crate) async fn list(&self) -> Vec<Status> {
         let groups: Vec<_> = lock(&self.groups).values().cloned().collect();
         join_all(groups.iter().map(|group| group.status())).await.into_iter().flatten().collect()

@@ -59,6 +59,7 @@ pub(crate) enum Call {
     ExportDeleted(GroupId, String),
     IsFetchingHistory(GroupId),
     WrittenBytes,
+    SyncTotals,
     /// What the clocks of the node's peers show.
     PeersTime {
         time_ms: u64,

@@ -4,6 +4,7 @@
 //! stored format: fields may be added with a default, and never renamed. Unknown fields are an error, so that an old
 //! runner does not silently ignore a setting.
 
+mod changes;
 mod check;
 mod image;
 mod names;
@@ -20,6 +21,12 @@ pub use names::{app_name, outbound_host};
 pub use options::{Edge, MountOptions, OPTIONS_FILE, Options, ServiceOptions, ULIMITS, UrlOwner, is_namespaced_sysctl};
 pub use service::{Condition, Dependency, Healthcheck, Limits, Mount, MountSource, Probe, Restart, Service};
 pub use values::Value;
+
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::changes::{Change, Changes, Facts, Observed, Version};
+}
 
 /// The description's path in a release's tree.
 pub const APP_FILE: &str = "app.json";

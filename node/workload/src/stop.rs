@@ -1,8 +1,12 @@
-//! How long an orderly stop may take.
+//! The signal of an orderly stop, and how long that may take.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::{App, Service};
+use crate::{App, Invalid, Service};
+
+/// Linux's on x86-64 and arm64, from number 1 on.
+const SIGNALS: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP \
+    TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
 
 const GRACE_DEFAULT: Duration = Duration::from_secs(10);
 /// A service's stop grace period.
@@ -19,6 +23,24 @@ impl Service {
     #[must_use]
     pub fn stop_grace(&self) -> Duration {
         self.stop_grace_ms.map_or(GRACE_DEFAULT, Duration::from_millis).min(GRACE_MAX)
+    }
+
+    #[doc(hidden)]
+    pub fn stop_signal_number(&self) -> Result<u8, Invalid> {
+        let given = self.stop_signal.as_deref().or(self.image.config.stop_signal.as_deref());
+        let given = given.filter(|it| !it.is_empty()).unwrap_or("TERM");
+        let name = given.trim().to_ascii_uppercase();
+        let name = name.trim_start_matches("SIG");
+        let offset =
+            |base: u8, text: &str| base.checked_add_signed(if text.is_empty() { 0 } else { text.parse().ok()? });
+        let named = || (1..).zip(SIGNALS.split(' ')).find(|(_, known)| *known == name).map(|(number, _)| number);
+        let number = match name.split_at_checked(5) {
+            Some(("RTMIN", rest)) => offset(34, rest),
+            Some(("RTMAX", rest)) => offset(64, rest),
+            _ => name.parse().ok().or_else(named),
+        };
+        let unknown = || Invalid(format!("unknown stop signal {given:?}\nUse a name such as SIGTERM, or a number."));
+        number.filter(|number| (1..=64).contains(number)).ok_or_else(unknown)
     }
 }
 
@@ -39,6 +61,15 @@ impl App {
 mod tests {
     use super::*;
     use crate::{Condition, Dependency};
+
+    #[test]
+    fn stop_signals_are_names_or_numbers() {
+        let number =
+            |name: &str| Service { stop_signal: Some(name.into()), ..Service::default() }.stop_signal_number().ok();
+        let valid = ["", "SIGQUIT", "int", "9", "SIGWINCH", "SYS", "SIGRTMIN+3", "RTMAX"];
+        assert_eq!(valid.map(number), [15, 3, 2, 9, 28, 31, 37, 64].map(Some));
+        assert_eq!(["0", "65", "SIGNOPE", "RTMAX+1"].map(number), [None; 4]);
+    }
 
     #[test]
     fn grace_periods_add_up_along_dependencies() {

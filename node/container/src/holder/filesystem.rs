@@ -1,4 +1,4 @@
-//! Mounts each container's root, and then its other mounts. No tenant process runs yet, so paths cannot change.
+//! Mounts each container's root, and then its other mounts. It does not run yet, so its paths cannot change.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -19,28 +19,35 @@ use crate::{Result, User};
 /// Generated for each container, and writable as in Docker.
 pub(super) const ETC_FILES: [&str; 3] = ["hosts", "hostname", "resolv.conf"];
 
-pub(super) fn bundle(container: usize) -> PathBuf {
-    staged(format!("c{container}"))
+pub(super) fn bundle(plan: &Plan, container: usize) -> PathBuf {
+    staged(format!("c{}", plan.containers[container].number))
 }
 
-pub(super) fn root(container: usize) -> PathBuf {
-    bundle(container).join("root")
+pub(super) fn root(plan: &Plan, container: usize) -> PathBuf {
+    bundle(plan, container).join("root")
 }
 
 /// What the runtime binds for a container's mount.
-pub(super) fn source(container: usize, mount: usize) -> PathBuf {
-    bundle(container).join(format!("m{mount}"))
+pub(super) fn source(plan: &Plan, container: usize, mount: usize) -> PathBuf {
+    bundle(plan, container).join(format!("m{mount}"))
 }
 
 /// A container's part of the scratch space.
-pub(super) fn writable(container: usize) -> PathBuf {
-    scratch::path().join(container.to_string())
+pub(super) fn writable(plan: &Plan, container: usize) -> PathBuf {
+    scratch::path().join(plan.containers[container].number.to_string())
+}
+
+/// Mounts what all releases of the pod use.
+pub(super) fn mount_shared(plan: &Plan) -> Result<()> {
+    scratch::mount(plan)?;
+    expose_layers(plan).or_cannot("mount the layer cache, which must be on ext4, XFS or Btrfs")
 }
 
 pub(super) fn assemble(plan: &Plan) -> Result<()> {
-    scratch::mount(plan)?;
-    expose_layers(plan).or_cannot("mount the layer cache, which must be on ext4, XFS or Btrfs")?;
-    for container in 0..plan.containers.len() {
+    for layer in plan.options.layers(&plan.launch.app).into_iter().filter(|layer| !lower(layer).is_symlink()) {
+        symlink(staged("layers").join(layer.digest.hex()).join("fs"), lower(layer)).or_cannot("link a layer")?;
+    }
+    for container in plan.new_containers() {
         assemble_container(plan, container).map_err(|error| error.in_service(&plan.service_of(container).name))?;
     }
     volumes::seed_new(plan)?;
@@ -51,12 +58,10 @@ pub(super) fn assemble(plan: &Plan) -> Result<()> {
 fn expose_layers(plan: &Plan) -> io::Result<()> {
     let cache = created(staged("layers"))?;
     if plan.mode == Mode::Root {
-        sys::bind_idmapped(&plan.layers, &cache, &File::open(user_namespace())?)?;
+        sys::bind_idmapped(&plan.layers, &cache, &File::open(user_namespace())?)
     } else {
-        sys::bind(&plan.layers, &cache)?;
+        sys::bind(&plan.layers, &cache)
     }
-    let link = |layer: &Layer| symlink(cache.join(layer.digest.hex()).join("fs"), lower(layer));
-    plan.options.layers(&plan.launch.app).into_iter().try_for_each(link)
 }
 
 pub(super) fn lower(layer: &Layer) -> PathBuf {
@@ -78,14 +83,15 @@ fn assemble_container(plan: &Plan, container: usize) -> Result<()> {
     let hosts = topology::hosts_file(plan, container);
     let resolver = format!("nameserver {}\noptions ndots:0\n", topology::RESOLVER.ip());
     for (name, text) in ETC_FILES.iter().zip([hosts, format!("{}\n", topology::hostname(service)), resolver]) {
-        write(plan, &writable(container).join(name), text.as_bytes()).or_cannot(format_args!("write /etc/{name}"))?;
+        write(plan, &writable(plan, container).join(name), text.as_bytes())
+            .or_cannot(format_args!("write /etc/{name}"))?;
     }
     Ok(())
 }
 
 /// s6-overlay needs its user to own `/run`. It arranges that with a setuid program, which `no_new_privs` disables.
 pub(super) fn owner_of_run(plan: &Plan, container: usize) -> Option<User> {
-    sys::resolve(&root(container), "/package/admin/s6-overlay".as_ref(), ResolveFlags::IN_ROOT).ok()?;
+    sys::resolve(&root(plan, container), "/package/admin/s6-overlay".as_ref(), ResolveFlags::IN_ROOT).ok()?;
     user::of(plan, container, None).ok()
 }
 
@@ -95,12 +101,12 @@ pub(super) fn overlay(plan: &Plan, mut lowers: Vec<PathBuf>, container: usize, n
         lowers.push(created(staged("empty"))?);
     }
     let lowers = std::env::join_paths(lowers).map_err(io::Error::other)?;
-    let own = writable(container).join(name);
+    let own = writable(plan, container).join(name);
     let (upper, work) = (created(own.join("upper"))?, created(own.join("work"))?);
     chown(&upper, Some(plan.id_base), Some(plan.id_base))?;
     let (lowers, upper, work) = (lowers.display(), upper.display(), work.display());
     let options = format!("lowerdir={lowers},upperdir={upper},workdir={work},userxattr,volatile,index=off");
-    let target = created(bundle(container).join(name))?;
+    let target = created(bundle(plan, container).join(name))?;
     sys::mount("overlay", "overlay", &target, &options)?;
     Ok(target)
 }

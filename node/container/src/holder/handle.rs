@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::Stdio;
+use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use tokio::io::Interest;
@@ -15,12 +16,15 @@ use tokio::process::Child;
 use super::{Call, Notes, Plan};
 use crate::api::Context;
 use crate::host::child;
+use crate::net::filter::Filter;
 use crate::{Error, Exec, Result, ScratchUse, wire};
 
 pub(crate) const SIGKILL: u8 = 9;
 
+/// Its calls are about one plan.
 pub(crate) struct Holder {
-    control: UnixStream,
+    control: Arc<UnixStream>,
+    plan: usize,
 }
 
 /// Dropping it kills the process and its group.
@@ -34,16 +38,38 @@ pub(crate) struct Pipes {
 
 impl Holder {
     /// `pod` only labels the process for `ps`.
-    pub(crate) async fn spawn(pod: &str) -> io::Result<(Self, Child)> {
+    pub(crate) async fn spawn(pod: &str, plan: &Plan) -> io::Result<(Self, Child)> {
         let (control, theirs) = pair()?;
         let mut command = child::role("pod");
         command.arg(pod).stdin(theirs).stderr(Stdio::inherit());
-        Ok((Self { control }, child::spawn_as_init(command).await?))
+        Ok((Self { control: Arc::new(control), plan: plan.number }, child::spawn_as_init(command).await?))
     }
 
     pub(crate) async fn prepare(&self, plan: &Plan) -> Result<Notes> {
         wire::send(&self.control, plan, &[]).await.or_cannot("prepare the pod")?;
         wire::receive::<Result<Notes>>(&self.control).await.or_cannot("prepare the pod")?.0
+    }
+
+    /// The same holder, for a plan that is yet to be added.
+    pub(crate) fn for_plan(&self, plan: &Plan) -> Self {
+        Self { control: self.control.clone(), plan: plan.number }
+    }
+
+    pub(crate) async fn add(&self, plan: &Plan) -> Result<Notes> {
+        Ok(self.call(Call::Add(Box::new(plan.clone()))).await?.1)
+    }
+
+    pub(crate) async fn remove(&self, staying: &Plan) -> Result<()> {
+        self.call::<()>(Call::Remove { staying: staying.number }).await.map(drop)
+    }
+
+    pub(crate) async fn filter(&self, filter: Filter) -> Result<()> {
+        self.call::<()>(Call::Filter(filter)).await.map(drop)
+    }
+
+    /// After [`Self::prepare`], the holder sends nothing more on its socket.
+    pub(crate) async fn exited(&self) {
+        let _ = wire::receive::<()>(&self.control).await;
     }
 
     /// Starts a container, or a command without a terminal in it.
@@ -103,7 +129,7 @@ impl Holder {
             let theirs = [theirs];
             self.control.async_io(Interest::WRITABLE, || wire::send_some(self.control.as_fd(), &[0], &theirs)).await?;
             drop(theirs);
-            wire::send(&stream, &call, &[]).await?;
+            wire::send(&stream, &(self.plan, call), &[]).await?;
             io::Result::Ok((wire::receive::<Result<T>>(&stream).await?, stream))
         };
         let ((reply, fds), stream) = exchange.await.or_cannot("reach the pod")?;

@@ -1,4 +1,4 @@
-//! Prepares what the runtime binds for each mount. No tenant process runs yet, so only paths in volumes can change.
+//! Prepares what the runtime binds for each mount. Its container does not run yet, so only paths in volumes can change.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
@@ -32,7 +32,7 @@ pub(super) struct MountPoint<'a> {
 
 pub(super) fn all(plan: &Plan) -> Vec<MountPoint<'_>> {
     let mut all = Vec::new();
-    for container in 0..plan.containers.len() {
+    for container in plan.new_containers() {
         let service = plan.service_of(container);
         // An unknown user fails the start of its own service.
         let user = user::of(plan, container, None).unwrap_or_default();
@@ -55,7 +55,7 @@ pub(super) fn prepare(plan: &Plan) -> Result<()> {
 
 impl MountPoint<'_> {
     fn prepare(&self, shared: &mut BTreeMap<String, PathBuf>) -> Result<()> {
-        let (plan, source) = (self.plan, filesystem::source(self.container, self.index));
+        let (plan, source) = (self.plan, filesystem::source(self.plan, self.container, self.index));
         let prepared = match &self.mount.source {
             MountSource::Files(layer) => {
                 let known = self.options.share.as_ref().and_then(|key| shared.get(key).cloned());
@@ -84,7 +84,8 @@ impl MountPoint<'_> {
     }
 
     pub(super) fn in_image(&self) -> Option<File> {
-        sys::resolve(&filesystem::root(self.container), self.mount.target.as_ref(), ResolveFlags::IN_ROOT).ok()
+        sys::resolve(&filesystem::root(self.plan, self.container), self.mount.target.as_ref(), ResolveFlags::IN_ROOT)
+            .ok()
     }
 
     /// The service's user. An entrypoint that starts as root usually drops to the owner of the image's directory.
@@ -103,7 +104,7 @@ impl MountPoint<'_> {
             }
             return Ok(found);
         }
-        let empty = filesystem::writable(self.container).join(format!("e{}", self.index));
+        let empty = filesystem::writable(self.plan, self.container).join(format!("e{}", self.index));
         self.create_directory(&empty, 0o755).and_then(|()| File::open(empty)).or_cannot("create a directory")
     }
 

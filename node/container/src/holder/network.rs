@@ -2,29 +2,65 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nix::mount::{MntFlags, umount2};
 use nix::sched::{CloneFlags, setns};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
-use super::{Plan, staged};
+use super::{Plan, staged, user_namespace};
 use crate::api::Context;
-use crate::host::{self, child};
-use crate::net::topology::{OUTBOUND_PORT, RESOLVER, SUBNET, address, gateway, peers};
+use crate::host::{self, child, sys};
+use crate::net::filter::Filter;
+use crate::net::topology::{Link, OUTBOUND_PORT, RESOLVER};
 use crate::{Result, wire};
 
 /// The listening addresses shown in an error.
 const LISTENING_MAX: usize = 32;
 
-pub(super) fn namespace(service: usize) -> PathBuf {
-    staged(format!("net{service}"))
+pub(super) fn namespace(link: Link) -> PathBuf {
+    staged(format!("net-{link}"))
 }
 
-pub(super) fn enter(service: usize) -> io::Result<()> {
-    Ok(setns(File::open(namespace(service))?, CloneFlags::CLONE_NEWNET)?)
+pub(super) fn enter(link: Link) -> io::Result<()> {
+    Ok(setns(File::open(namespace(link))?, CloneFlags::CLONE_NEWNET)?)
+}
+
+/// Keeps one of a process's namespaces alive at `path`.
+pub(super) fn keep_namespace(process: Pid, kind: &str, path: &Path) -> io::Result<()> {
+    File::create(path)?;
+    sys::bind(format!("/proc/{process}/ns/{kind}").as_ref(), path)
+}
+
+/// Takes a namespace for each new link from a child of [`sys::fork_namespaces`].
+pub(super) fn take_namespaces(plan: &Plan, child: Pid) -> io::Result<()> {
+    for (count, link) in plan.new_links.iter().enumerate() {
+        if count > 0 {
+            sys::kill(child.as_raw(), libc::SIGCONT);
+        }
+        if let WaitStatus::Exited(_, errno) = waitpid(child, Some(WaitPidFlag::WUNTRACED))? {
+            return Err(io::Error::from_raw_os_error(errno));
+        }
+        keep_namespace(child, "net", &namespace(*link))?;
+    }
+    Ok(())
+}
+
+/// The same in a pod that has its user namespace.
+pub(super) fn add_namespaces(plan: &Plan) -> io::Result<()> {
+    let child = sys::fork_networks(&File::open(user_namespace())?)?;
+    let taken = take_namespaces(plan, child);
+    // If it has exited, it has been reaped, and its id may be another's.
+    if waitpid(child, Some(WaitPidFlag::WNOHANG)) == Ok(WaitStatus::StillAlive) {
+        sys::kill(child.as_raw(), libc::SIGKILL);
+        waitpid(child, None)?;
+    }
+    taken
 }
 
 /// Applies to the calling thread's network namespace.
@@ -46,25 +82,35 @@ pub(super) fn link(plan: &Plan) -> Result<()> {
     sysctl("ipv4/tcp_tw_reuse", "1")?;
     // The kernel may lack IPv6.
     let _ = sysctl("ipv6/conf/default/disable_ipv6", "1");
-    let services = 0..plan.services().len();
-    let link = |it| {
-        let peer = format!("peer name eth0 netns {}", namespace(it).display());
-        format!("link add s{it} up type veth {peer}\naddress add {}/30 dev s{it}\n", gateway(it))
+    let pair = |link: &Link| {
+        let peer = format!("peer name eth0 netns {}", namespace(*link).display());
+        format!("link add {link} up type veth {peer}\naddress add {}/30 dev {link}\n", link.gateway())
     };
-    ip(&services.clone().map(link).collect::<String>())?;
-    for service in services {
-        enter(service).or_cannot("enter a service's network")?;
+    ip(&plan.new_links.iter().map(pair).collect::<String>())?;
+    for link in &plan.new_links {
+        enter(*link).or_cannot("enter a service's network")?;
         let _ = sysctl("ipv6/conf/eth0/disable_ipv6", "1");
         sysctl("ipv4/ip_unprivileged_port_start", "0")?;
-        let (own, gateway) = (address(service), gateway(service));
+        let (own, gateway) = (link.address(), link.gateway());
         ip(&format!("address add {own}/30 dev eth0\nlink set eth0 up\nroute add default via {gateway}\n"))?;
     }
     Ok(())
 }
 
+/// The namespace itself lasts until the runner has closed its sockets there.
+pub(super) fn unlink(link: Link) -> Result<()> {
+    let path = namespace(link);
+    if !path.exists() {
+        return Ok(());
+    }
+    let deleted = ip(&format!("link delete {link}\n"));
+    umount2(&path, MntFlags::MNT_DETACH).or_cannot("remove a service's network")?;
+    fs::remove_file(path).or_cannot("remove a service's network").and(deleted)
+}
+
 /// The gateway forwards no IPv6, so it serves only outbound TCP. From unique local addresses, clients prefer IPv4.
-pub(super) fn link_ipv6(service: usize) -> Result<Vec<OwnedFd>> {
-    let [gateway, own] = [1, 2].map(|host| Ipv6Addr::from_bits(0xfd89 << 112 | (service as u128) << 64 | host));
+pub(super) fn link_ipv6(link: Link) -> Result<Vec<OwnedFd>> {
+    let [gateway, own] = link.ipv6();
     let enable = |device: &str, address| {
         // No link-local address, which the redirect might choose, and no routes from the other side.
         for (name, value) in [("addr_gen_mode", "1"), ("accept_ra", "0"), ("disable_ipv6", "0")] {
@@ -72,70 +118,45 @@ pub(super) fn link_ipv6(service: usize) -> Result<Vec<OwnedFd>> {
         }
         ip(&format!("address add {address}/64 dev {device} nodad\n"))
     };
+    // Other links have IPv6 disabled.
     let rules = format!(
-        "table ip6 pod {{
+        "add table ip6 pod
+        flush table ip6 pod
+        table ip6 pod {{
             chain outbound {{
                 type nat hook prerouting priority -100
-                iifname s{service} meta l4proto tcp redirect to :{OUTBOUND_PORT}
+                meta l4proto tcp redirect to :{OUTBOUND_PORT}
             }}
         }}\n"
     );
     child::run(child::tool("nft").args(["-f", "-"]), &rules)?;
-    enable(&format!("s{service}"), gateway)?;
+    enable(&link.to_string(), gateway)?;
     // The kernel may still treat the address as tentative.
     sysctl("ipv6/ip_nonlocal_bind", "1")?;
     let listener = TcpListener::bind((gateway, OUTBOUND_PORT)).or_cannot("listen in the pod")?;
     listener.set_nonblocking(true).or_cannot("listen in the pod")?;
-    enter(service).or_cannot("enter a service's network")?;
+    enter(link).or_cannot("enter a service's network")?;
     enable("eth0", own)?;
     ip(&format!("route add default via {gateway}\n"))?;
     Ok(vec![listener.into()])
 }
 
-pub(super) fn filter(plan: &Plan) -> Result<()> {
-    let allow = |service| {
-        let peers: Vec<_> = peers(plan.services(), service).map(|(peer, _)| address(peer).to_string()).collect();
-        format!("ip saddr {} ip daddr {{ {} }} accept\n", address(service), peers.join(", "))
-    };
-    let allowed: String = (0..plan.services().len()).map(allow).collect();
-    // Only redirected traffic needs connection tracking, whose table a busy app could fill.
-    let rules = format!(
-        "table ip pod {{
-            chain received {{
-                type filter hook prerouting priority -300
-                ip daddr {SUBNET} notrack
-            }}
-            chain sent {{
-                type filter hook output priority -300
-                tcp sport != {OUTBOUND_PORT} notrack
-            }}
-            chain outbound {{
-                type nat hook prerouting priority -100
-                ip protocol tcp redirect to :{OUTBOUND_PORT}
-                udp dport 53 redirect
-            }}
-            chain between {{
-                type filter hook forward priority 0
-                {allowed}
-                reject
-            }}
-        }}\n"
-    );
-    child::run(child::tool("nft").args(["-f", "-"]), &rules)
+pub(super) fn filter(filter: &Filter) -> Result<()> {
+    child::run(child::tool("nft").args(["-f", "-"]), &filter.script())
 }
 
-pub(super) fn listeners(service: usize) -> io::Result<Vec<OwnedFd>> {
-    let outbound = TcpListener::bind((gateway(service), OUTBOUND_PORT))?;
-    let dns = UdpSocket::bind((gateway(service), 53))?;
-    enter(service)?;
+pub(super) fn listeners(link: Link) -> io::Result<Vec<OwnedFd>> {
+    let outbound = TcpListener::bind((link.gateway(), OUTBOUND_PORT))?;
+    let dns = UdpSocket::bind((link.gateway(), 53))?;
+    enter(link)?;
     let fds: Vec<OwnedFd> =
         vec![outbound.into(), dns.into(), TcpListener::bind(RESOLVER)?.into(), UdpSocket::bind(RESOLVER)?.into()];
     fds.iter().try_for_each(|fd| SockRef::from(fd).set_nonblocking(true))?;
     Ok(fds)
 }
 
-pub(super) fn listen_on_loopback(service: usize, port: u16) -> io::Result<Vec<OwnedFd>> {
-    enter(service)?;
+pub(super) fn listen_on_loopback(link: Link, port: u16) -> io::Result<Vec<OwnedFd>> {
+    enter(link)?;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     listener.set_nonblocking(true)?;
     Ok(vec![listener.into()])
@@ -153,8 +174,8 @@ pub(super) fn sockets() -> io::Result<Vec<OwnedFd>> {
     (0..wire::FDS_MAX).map(create).collect()
 }
 
-pub(super) fn listening(service: usize) -> io::Result<Vec<SocketAddr>> {
-    enter(service)?;
+pub(super) fn listening(link: Link) -> io::Result<Vec<SocketAddr>> {
+    enter(link)?;
     let tables = ["tcp", "tcp6"].map(|table| host::read(format!("/proc/thread-self/net/{table}")));
     let mut found: Vec<_> = tables.iter().flat_map(|table| table.lines()).filter_map(listener).collect();
     found.retain(|address| *address != RESOLVER);

@@ -18,6 +18,8 @@ use crate::host::privilege::Mode;
 use crate::host::{self, child, probe, sys};
 use crate::{Error, Exec, Result, wire};
 
+const CONFIG: &str = "config.json";
+
 pub(super) fn run(plan: &Plan, container: usize, exec: Option<&Exec>, mut caller: &UnixStream) -> io::Result<()> {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let work = created(staged(format!("run{}", CALLS.fetch_add(1, Ordering::Relaxed))))?;
@@ -56,6 +58,9 @@ fn forward_signals(pid: Pid, mut caller: &UnixStream) -> io::Result<()> {
 
 /// Containers get a copy, so that none holds a file of the host.
 pub(super) fn stage_init(plan: &Plan) -> io::Result<Notes> {
+    if staged("init").exists() {
+        return Ok(Notes::new());
+    }
     let users = (0..plan.services().len()).filter(|it| plan.options_of(*it).init);
     if let Some(program) = users.clone().next().and_then(|_| probe::init()) {
         return fs::copy(program, staged("init")).map(|_| Notes::new());
@@ -71,6 +76,14 @@ fn runtime(plan: &Plan) -> Command {
     command
 }
 
+/// Removes the runtime's record and cgroup of a container, if it has ever been started.
+pub(super) fn delete(plan: &Plan, container: usize) -> Result<()> {
+    if !filesystem::bundle(plan, container).join(CONFIG).exists() {
+        return Ok(());
+    }
+    child::run(runtime(plan).args(["delete", "--force", &plan.containers[container].id]), "")
+}
+
 fn start(plan: &Plan, container: usize, exec: Option<&Exec>, work: &Path) -> Result<(Pid, Vec<OwnedFd>)> {
     let id = &plan.containers[container].id;
     let process = spec::process(plan, container, exec)?;
@@ -80,13 +93,10 @@ fn start(plan: &Plan, container: usize, exec: Option<&Exec>, work: &Path) -> Res
         fs::write(work.join("process"), process.to_string()).or_cannot("describe the process")?;
         command.args(["exec", "--process"]).arg(work.join("process"));
     } else {
-        let bundle = filesystem::bundle(container);
-        let config = bundle.join("config.json");
+        let bundle = filesystem::bundle(plan, container);
         // The last run was kept until now, so that the runner could read its cgroup.
-        if config.exists() {
-            child::run(runtime(plan).args(["delete", "--force", id]), "")?;
-        }
-        fs::write(config, spec::container(plan, container, &process).to_string())
+        delete(plan, container)?;
+        fs::write(bundle.join(CONFIG), spec::container(plan, container, &process).to_string())
             .or_cannot("describe the container")?;
         command.args(["run", "--bundle"]).arg(bundle);
     }

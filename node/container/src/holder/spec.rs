@@ -7,6 +7,7 @@ use bocage_workload::{MountSource, Service};
 use serde_json::{Value, json};
 
 use super::{Plan, filesystem, network, seccomp, staged, sysctls, ulimits, user, user_namespace};
+use crate::host::cgroup::cpu_shares;
 use crate::host::privilege::Mode;
 use crate::net::topology::hostname;
 use crate::{Error, Exec, Result};
@@ -34,7 +35,7 @@ pub(super) fn container(plan: &Plan, container: usize, process: &Value) -> Value
     let mut linux = json!({
         "namespaces": [
             { "type": "user", "path": user_namespace() },
-            { "type": "network", "path": network::namespace(plan.network_of(container)) },
+            { "type": "network", "path": network::namespace(plan.link_of(container)) },
             { "type": "pid" }, { "type": "mount" }, { "type": "ipc" }, { "type": "uts" }, { "type": "cgroup" },
         ],
         "uidMappings": ids,
@@ -51,7 +52,7 @@ pub(super) fn container(plan: &Plan, container: usize, process: &Value) -> Value
     json!({
         "ociVersion": "1.0.2",
         "hostname": hostname(service),
-        "root": { "path": filesystem::root(container), "readonly": service.read_only },
+        "root": { "path": filesystem::root(plan, container), "readonly": service.read_only },
         "process": process,
         "mounts": system_mounts(plan, service).into_iter().chain(app_mounts(plan, container)).collect::<Value>(),
         "linux": linux,
@@ -118,17 +119,6 @@ fn capabilities(service: &Service) -> Vec<String> {
     kept.map(|name| format!("CAP_{name}")).collect()
 }
 
-pub(super) fn create_pool(plan: &Plan) -> std::io::Result<()> {
-    let member = (0..plan.containers.len()).find(|it| plan.mode == Mode::Root && plan.shares_memory(*it));
-    let millis = plan.pooled().map(|it| it.limits.cpu_millis).fold(0, u64::saturating_add);
-    member.map_or(Ok(()), |it| plan.cgroups.create_pool(&plan.pool, plan.memory_bytes(it), cpu_shares(millis)))
-}
-
-/// The default reservation of 100 weighs about as much as an ordinary process.
-fn cpu_shares(millis: u64) -> u64 {
-    millis.saturating_mul(10).clamp(2, 262_144)
-}
-
 fn resources(plan: &Plan, container: usize) -> Value {
     let (limits, memory) = (&plan.service_of(container).limits, plan.memory_bytes(container));
     let mut resources = json!({
@@ -177,7 +167,8 @@ fn app_mounts(plan: &Plan, container: usize) -> Vec<Value> {
     let service = plan.service_of(container);
     let access = |read_only| if read_only { "nodev,ro" } else { "nodev,rw" };
     let bind = |source, target: &str, read_only| mount("bind", source, target, &format!("bind,{}", access(read_only)));
-    let generated = |name| bind(filesystem::writable(container).join(name), &format!("/etc/{name}"), service.read_only);
+    let generated =
+        |name| bind(filesystem::writable(plan, container).join(name), &format!("/etc/{name}"), service.read_only);
     let mut mounts = filesystem::ETC_FILES.map(generated).to_vec();
     mounts.extend(has_init(plan, container).then(|| bind(staged("init"), INIT, true)));
     mounts.extend(service.mounts.iter().enumerate().map(|(index, it)| match it.source {
@@ -187,9 +178,9 @@ fn app_mounts(plan: &Plan, container: usize) -> Vec<Value> {
             let options = format!("{},{mode},size={}", access(it.read_only), plan.memory_bytes(container));
             mount("tmpfs", "tmpfs", &it.target, &options)
         }
-        MountSource::Secret(_) => bind(filesystem::source(container, index), &it.target, true),
+        MountSource::Secret(_) => bind(filesystem::source(plan, container, index), &it.target, true),
         MountSource::Files(_) | MountSource::Volume(_) | MountSource::Scratch => {
-            bind(filesystem::source(container, index), &it.target, it.read_only)
+            bind(filesystem::source(plan, container, index), &it.target, it.read_only)
         }
     }));
     mounts.sort_by_key(|mount| mount["destination"].as_str().map(|it| Path::new(it).components().count()));

@@ -41,7 +41,7 @@ pub(super) fn for_runtime(plan: &Plan, container: usize) -> BTreeMap<&String, &S
 /// Sets those of the network namespace. Returns a note for each that is skipped.
 pub(super) fn apply(plan: &Plan, service: usize) -> Result<Vec<String>> {
     let set_all = || {
-        network::enter(plan.network_of(service)).or_cannot("enter a service's network")?;
+        network::enter(plan.link_of(service)).or_cannot("enter a service's network")?;
         let (later, mut notes) = (for_runtime(plan, service), Vec::new());
         for (name, value) in plan.options_of(service).sysctls.iter().filter(|it| !later.contains_key(it.0)) {
             match is_allowed(name, value).then(|| fs::write(format!("/proc/sys/{}", name.replace('.', "/")), value)) {

@@ -26,7 +26,7 @@ pub struct User {
 pub(super) fn of(plan: &Plan, container: usize, user: Option<&str>) -> Result<User> {
     let service = plan.service_of(container);
     let user = user.or(service.user.as_deref()).or(service.image.config.user.as_deref()).unwrap_or_default();
-    let root = filesystem::root(container);
+    let root = filesystem::root(plan, container);
     let user = resolve_user(user, &read(&root, "/etc/passwd")?, &read(&root, "/etc/group")?)?;
     Ok(if plan.mode == Mode::SingleId { User::default() } else { user })
 }

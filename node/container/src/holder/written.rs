@@ -35,7 +35,7 @@ pub(super) fn measure(plan: &Plan) -> BTreeMap<String, ScratchUse> {
 fn of_service(plan: &Plan, service: usize) -> Option<ScratchUse> {
     let mut du = child::tool("du");
     du.args(["-x0", "-B1", "-d8", &format!("-t{}", NOTABLE_BYTES / 2)]);
-    du.args(DISPOSABLE.map(|it| format!("--exclude={it}"))).current_dir(filesystem::writable(service));
+    du.args(DISPOSABLE.map(|it| format!("--exclude={it}"))).current_dir(filesystem::writable(plan, service));
     let output = du.stdout(Stdio::piped()).stderr(Stdio::null()).output().ok()?.stdout;
     let output = String::from_utf8_lossy(&output);
     let mut sizes = output.split('\0').filter_map(|line| {

@@ -67,26 +67,37 @@ impl Cgroups {
         !self.is_v1() || self.parents.iter().any(|parent| parent.join("memory.memsw.limit_in_bytes").exists())
     }
 
-    /// Creates a parent for containers that share a memory limit.
-    pub(crate) fn create_pool(&self, name: &str, memory_bytes: u64, cpu_shares: u64) -> io::Result<()> {
-        let settings = [
-            ("memory.limit_in_bytes", memory_bytes),
-            ("memory.memsw.limit_in_bytes", memory_bytes),
-            ("memory.swappiness", 0),
-            ("cpu.shares", cpu_shares),
-            ("memory.max", memory_bytes),
-            ("memory.swap.max", 0),
-            ("cpu.weight", (cpu_shares * 100 / 1_024).clamp(1, 10_000)),
-        ];
+    /// Creates a parent for containers that share a memory limit, or changes its limits.
+    pub(crate) fn create_pool(&self, name: &str, memory_bytes: u64, cpu_millis: u64) -> io::Result<()> {
         for parent in self.parents.iter().filter(|it| it.exists()) {
             if !self.is_v1() {
                 // The runtime enables them only when it starts a container.
                 fs::write(parent.join("cgroup.subtree_control"), "+memory +cpu")?;
             }
-            let pool = parent.join(name);
-            fs::create_dir_all(&pool)?;
-            for (file, value) in settings.iter().filter(|it| pool.join(it.0).exists()) {
-                fs::write(pool.join(file), value.to_string())?;
+            fs::create_dir_all(parent.join(name))?;
+        }
+        self.set_limits(name, memory_bytes, cpu_millis)
+    }
+
+    /// A cgroup that does not exist is skipped.
+    pub(crate) fn set_limits(&self, name: &str, memory_bytes: u64, cpu_millis: u64) -> io::Result<()> {
+        let shares = cpu_shares(cpu_millis);
+        let mut settings = [
+            ("memory.limit_in_bytes", memory_bytes),
+            ("memory.memsw.limit_in_bytes", memory_bytes),
+            ("memory.swappiness", 0),
+            ("cpu.shares", shares),
+            ("memory.max", memory_bytes),
+            ("memory.swap.max", 0),
+            ("cpu.weight", (shares * 100 / 1_024).clamp(1, 10_000)),
+        ];
+        // On v1 the limit with swap may never be the lower one.
+        if memory_bytes > self.value(name, "memory.limit_in_bytes", "") {
+            settings.swap(0, 1);
+        }
+        for cgroup in self.parents.iter().map(|parent| parent.join(name)) {
+            for (file, value) in settings.iter().filter(|(file, _)| cgroup.join(file).exists()) {
+                fs::write(cgroup.join(file), value.to_string())?;
             }
         }
         Ok(())
@@ -132,6 +143,11 @@ impl Cgroups {
             }
         }
     }
+}
+
+/// The default reservation of 100 weighs about as much as an ordinary process.
+pub(crate) fn cpu_shares(millis: u64) -> u64 {
+    millis.saturating_mul(10).clamp(2, 262_144)
 }
 
 /// The largest figure of any device, because a write counts both on a loop device and on the disk below it.

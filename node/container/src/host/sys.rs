@@ -139,6 +139,22 @@ pub(crate) fn fork_namespaces(owner: Option<u32>) -> io::Result<Pid> {
     }
 }
 
+/// As [`fork_namespaces`], in a user namespace that exists.
+pub(crate) fn fork_networks(user: &File) -> io::Result<Pid> {
+    // SAFETY: The child makes plain system calls only, and never returns.
+    unsafe {
+        if let ForkResult::Parent { child } = nix::unistd::fork()? {
+            return Ok(child);
+        }
+        if libc::setns(user.as_raw_fd(), libc::CLONE_NEWUSER) == 0 {
+            while libc::unshare(libc::CLONE_NEWNET) == 0 {
+                libc::kill(libc::getpid(), libc::SIGSTOP);
+            }
+        }
+        libc::_exit(Errno::last_raw())
+    }
+}
+
 /// Unlike the libraries' wrappers, it takes real-time signals. A negative `pid` names a process group.
 pub(crate) fn kill(pid: i32, signal: i32) {
     // SAFETY: The call takes no pointer.

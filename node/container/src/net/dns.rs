@@ -13,7 +13,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
 use super::outbound::Gateway;
-use super::topology::{hostname, names, neighbours};
+use super::topology::{hostname, names, neighbours, share_slot};
 use super::{hairpin, routes};
 
 /// Per resolver, so that a second one is tried within the 5 s that clients wait.
@@ -81,7 +81,7 @@ impl Gateway {
             return Err(ResponseCode::NXDomain);
         }
         let mut records = match query.query_type {
-            RecordType::AAAA if !self.has_ipv6[service] => Vec::new(),
+            RecordType::AAAA if !self.has_ipv6(service) => Vec::new(),
             RecordType::AXFR | RecordType::IXFR | RecordType::ANY => return Err(ResponseCode::NotImp),
             _ => self.forward(query).await?,
         };
@@ -93,7 +93,7 @@ impl Gateway {
             }
             self.policy.learn(&name, ip);
             // The app cannot fall back to the other family, since its `connect` succeeds.
-            !self.has_ipv6[service] || routes::source_for(ip).is_ok()
+            !self.has_ipv6(service) || routes::source_for(ip).is_ok()
         });
         Ok(records)
     }
@@ -120,7 +120,7 @@ impl Gateway {
     fn resolve_locally(&self, service: usize, query: &Query, name: &str) -> Option<Answer> {
         let peers = neighbours(&self.sandbox.plan, service);
         let (found, is_private): (Vec<_>, _) = if let Ok(network) = query.name.parse_arpa_name() {
-            let owners = peers.filter(|(ip, _)| network.addr() == *ip);
+            let owners = peers.filter(|(ip, _)| matches!(network.addr(), IpAddr::V4(asked) if share_slot(*ip, asked)));
             let names = owners.filter_map(|(_, peer)| Name::from_ascii(format!("{}.", hostname(peer))).ok());
             (names.map(|name| RData::PTR(PTR(name))).collect(), forbidden(network.addr()).is_some())
         } else {

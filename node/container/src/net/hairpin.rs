@@ -7,8 +7,8 @@ use std::sync::Mutex;
 
 use bocage_task::lock;
 
-use super::buckets::Backlog;
 use crate::PodSpec;
+use crate::holder::Plan;
 use crate::pod::Sandbox;
 
 /// Outside the pod's subnet, so that connections to it are redirected like outbound ones.
@@ -17,7 +17,6 @@ pub(super) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 90, 0, 2);
 const FIRST_LOOPBACK_PORT: u16 = 10_000;
 
 pub(crate) struct Hairpin {
-    pub(crate) backlog: Backlog,
     hostnames: Mutex<Vec<String>>,
     /// curl and others take any name below `localhost` for 127.0.0.1, without a lookup.
     loopback_ports: BTreeSet<u16>,
@@ -29,11 +28,16 @@ impl Hairpin {
         let ingress = spec.launch.app.ingress.as_ref().map(|it| it.port);
         let ports = spec.edge_ports.range(FIRST_LOOPBACK_PORT..).copied();
         let loopback_ports = ports.filter(|port| is_local && Some(*port) != ingress).collect();
-        Self { backlog: Backlog::default(), hostnames: spec.hostnames.clone().into(), loopback_ports }
+        Self { hostnames: spec.hostnames.clone().into(), loopback_ports }
     }
 
     pub(crate) fn set_hostnames(&self, hostnames: Vec<String>) {
         *lock(&self.hostnames) = hostnames;
+    }
+
+    /// Where the runner listens on a service's loopback interface.
+    pub(crate) fn ports(&self, plan: &Plan, service: usize) -> BTreeSet<u16> {
+        &self.loopback_ports - &plan.declared_ports(service)
     }
 }
 
@@ -42,11 +46,6 @@ impl Sandbox {
     pub(super) fn hairpin_rank(&self, service: usize, name: &str) -> Option<usize> {
         let position = lock(&self.pod.hairpin.hostnames).iter().position(|it| it == name);
         position.filter(|_| !self.plan.services()[service].internal)
-    }
-
-    /// Where the runner listens on a service's loopback interface.
-    pub(crate) fn hairpin_ports(&self, service: usize) -> BTreeSet<u16> {
-        &self.pod.hairpin.loopback_ports - &self.plan.declared_ports(service)
     }
 
     pub(super) fn is_hairpin(&self, service: usize, target: SocketAddr) -> bool {

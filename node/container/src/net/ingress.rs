@@ -10,7 +10,6 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::topology::address;
 use crate::api::Context;
 use crate::pod::Sandbox;
 use crate::{Error, ErrorKind, Result};
@@ -33,24 +32,24 @@ impl Sandbox {
         if self.lease.can_lapse() {
             let (outer, inner) = self.pair().await.or_cannot("relay a connection")?;
             let (service, lease) = (std::mem::replace(&mut stream, outer), self.lease.clone());
-            self.pod.spawn(async move { lease.relay(inner, service, None).await });
+            self.pod.base.spawn(async move { lease.relay(inner, service, None).await });
         }
         Ok(stream.into_std().or_cannot("pass on a connection")?.into())
     }
 
     /// The same, but a link leads to a service of another app, as it does for the pod itself.
     pub(crate) async fn connect_or_call(self: &Arc<Self>, service: Option<&str>, port: u16) -> Result<OwnedFd> {
-        let Some(name) = service.and_then(|it| self.pod.private.link(it)) else {
+        let Some(name) = service.and_then(|it| self.pod.link(it)) else {
             return self.connect(service, port).await;
         };
         let (outer, inner) = self.pair().await.or_cannot("relay a connection")?;
-        self.pod.private.backlog.offer(inner, (name, port)).await;
+        self.pod.base.private.backlog.offer(inner, (name, port)).await;
         Ok(outer.into_std().or_cannot("pass on a connection")?.into())
     }
 
     /// The same without a relay. It also returns whether the caller must check the lease itself.
     pub(crate) async fn connect_direct(self: &Arc<Self>, service: Option<&str>, port: u16) -> Result<(OwnedFd, bool)> {
-        if self.lease.end().is_none() || service.is_some_and(|it| self.pod.private.link(it).is_some()) {
+        if self.lease.end().is_none() || service.is_some_and(|it| self.pod.link(it).is_some()) {
             return Ok((self.connect_or_call(service, port).await?, false));
         }
         Ok((self.dial_leased(service, port).await?.into_std().or_cannot("pass on a connection")?.into(), true))
@@ -66,7 +65,7 @@ impl Sandbox {
 
     /// Connects directly, whatever the lease.
     pub(crate) async fn dial(&self, service: usize, port: u16) -> Result<TcpStream> {
-        let connecting = self.socket().await?.connect((address(self.plan.network_of(service)), port).into());
+        let connecting = self.socket().await?.connect((self.plan.link_of(service).address(), port).into());
         let connected = timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         connected.map_err(|error| Error::new(ErrorKind::Refused, format!("cannot connect to port {port}: {error}")))
     }

@@ -1,5 +1,6 @@
 //! Accepts a pod's redirected connections and DNS queries, and repeats the allowed ones from the host.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -14,8 +15,9 @@ use tokio::time::{sleep, timeout};
 use super::buckets;
 use super::lease::reset_on_close;
 use super::policy::Policy;
+use super::topology::Link;
 use crate::api::Context;
-use crate::pod::Sandbox;
+use crate::pod::{Sandbox, base::Base};
 use crate::{Config, Result};
 
 /// Open outbound connections of one pod.
@@ -26,47 +28,55 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A listener pauses for a millisecond after this many requests, since the runner's CPU is not charged to the pod.
 const BURST: usize = 8;
 
-pub(super) struct Gateway {
-    pub(super) sandbox: Arc<Sandbox>,
-    pub(super) policy: Policy,
+/// One pod's outbound traffic. A pod that updates another shares its policy and limits.
+#[derive(Clone)]
+pub(crate) struct Gateway {
+    pub(crate) sandbox: Arc<Sandbox>,
+    pub(super) policy: Arc<Policy>,
     pub(super) resolvers: Vec<SocketAddr>,
-    /// By service.
-    pub(super) has_ipv6: Vec<bool>,
+    ipv6_links: BTreeSet<Link>,
     connections: Arc<Semaphore>,
     queries: Arc<Semaphore>,
 }
 
-/// Serves until the pod is gone.
-pub(crate) async fn start(sandbox: &Arc<Sandbox>, config: &Config) -> Result<()> {
-    let mut ipv6 = Vec::new();
-    for service in 0..sandbox.plan.services().len() {
-        ipv6.push(link_ipv6(sandbox, config, service).await);
-    }
-    let gateway = Arc::new(Gateway {
-        has_ipv6: ipv6.iter().map(Option::is_some).collect(),
-        sandbox: sandbox.clone(),
-        policy: Policy::new(&config.outbound, sandbox.plan.launch.app.outbound.as_deref())?,
-        resolvers: config.resolvers.clone(),
-        connections: Semaphore::new(CONNECTIONS_MAX).into(),
-        queries: Semaphore::new(QUERIES_MAX).into(),
-    });
-    let tcp = |fd: OwnedFd| TcpListener::from_std(fd.into()).or_cannot("register a socket");
-    let udp = |fd: OwnedFd| UdpSocket::from_std(fd.into()).map(Arc::new).or_cannot("register a socket");
-    for (service, ipv6) in ipv6.into_iter().enumerate() {
-        if let Some(listener) = ipv6 {
-            sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
-        }
+/// Listens on the pod's new links, for as long as any member of its base uses them.
+pub(crate) async fn start(sandbox: &Arc<Sandbox>, config: &Config) -> Result<Arc<Gateway>> {
+    let (plan, base) = (&sandbox.plan, &sandbox.pod.base);
+    let mut gateway = match base.members().last() {
+        Some(old) => Gateway { sandbox: sandbox.clone(), ..Gateway::clone(old) },
+        None => Gateway {
+            sandbox: sandbox.clone(),
+            policy: Policy::new(&config.outbound, plan.launch.app.outbound.as_deref())?.into(),
+            resolvers: config.resolvers.clone(),
+            ipv6_links: BTreeSet::new(),
+            connections: Semaphore::new(CONNECTIONS_MAX).into(),
+            queries: Semaphore::new(QUERIES_MAX).into(),
+        },
+    };
+    gateway.ipv6_links.retain(|link| plan.links().contains(link));
+    for service in plan.link_owners().filter(|owner| plan.new_links.contains(&plan.link_of(*owner))).collect::<Vec<_>>()
+    {
+        let link = plan.link_of(service);
         let [redirected_tcp, redirected_udp, resolver_tcp, resolver_udp] = sandbox.holder.listeners(service).await?;
-        for (listener, socket) in [(redirected_tcp, redirected_udp), (resolver_tcp, resolver_udp)] {
-            sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
-            sandbox.pod.spawn(gateway.clone().receive(service, udp(socket)?));
+        let mut listeners = vec![redirected_tcp, resolver_tcp];
+        if let Some(listener) = link_ipv6(sandbox, config, service).await {
+            gateway.ipv6_links.insert(link);
+            listeners.push(listener);
         }
-        for port in sandbox.hairpin_ports(service) {
-            let [listener] = sandbox.holder.listen_on_loopback(service, port).await?;
-            sandbox.pod.spawn(gateway.clone().accept(service, tcp(listener)?));
+        for port in sandbox.pod.hairpin.ports(plan, service) {
+            listeners.extend(sandbox.holder.listen_on_loopback(service, port).await?);
+        }
+        let closed = base.open_link(link);
+        for fd in listeners {
+            let listener = TcpListener::from_std(fd.into()).or_cannot("register a socket")?;
+            tokio::spawn(closed.clone().run_until_cancelled_owned(accept(base.clone(), link, listener)));
+        }
+        for fd in [redirected_udp, resolver_udp] {
+            let socket = UdpSocket::from_std(fd.into()).or_cannot("register a socket")?;
+            tokio::spawn(closed.clone().run_until_cancelled_owned(receive(base.clone(), link, socket.into())));
         }
     }
-    Ok(())
+    Ok(Arc::new(gateway))
 }
 
 /// A service has an IPv6 route only if it leads somewhere, because its `connect` always succeeds and so hides a failure.
@@ -84,38 +94,43 @@ async fn pace(turn: usize) {
     }
 }
 
-impl Gateway {
-    async fn accept(self: Arc<Self>, service: usize, listener: TcpListener) {
-        for turn in (0..BURST).cycle() {
-            pace(turn).await;
-            let (stream, _) = bocage_task::accept(|| listener.accept()).await;
-            let Ok(permit) = self.connections.clone().try_acquire_owned() else {
-                reset_on_close(&stream, true);
-                self.report(service, &format!("outbound connection refused: {CONNECTIONS_MAX} are already open"));
-                continue;
-            };
-            let gateway = self.clone();
-            self.sandbox.pod.spawn(async move {
-                gateway.serve(service, stream).await;
-                drop(permit);
-            });
-        }
+async fn accept(base: Arc<Base>, link: Link, listener: TcpListener) {
+    for turn in (0..BURST).cycle() {
+        pace(turn).await;
+        let (stream, _) = bocage_task::accept(|| listener.accept()).await;
+        let Some((gateway, service)) = base.user_of(link) else { continue };
+        let Ok(permit) = gateway.connections.clone().try_acquire_owned() else {
+            reset_on_close(&stream, true);
+            gateway.report(service, &format!("outbound connection refused: {CONNECTIONS_MAX} are already open"));
+            continue;
+        };
+        base.spawn(async move {
+            gateway.serve(service, stream).await;
+            drop(permit);
+        });
     }
+}
 
-    async fn receive(self: Arc<Self>, service: usize, socket: Arc<UdpSocket>) {
-        let mut buffer = [0; 1_500];
-        for turn in (0..BURST).cycle() {
-            pace(turn).await;
-            let Ok((length, client)) = socket.recv_from(&mut buffer).await else { continue };
-            let permit = self.queries.clone().acquire_owned().await;
-            let (gateway, socket, query) = (self.clone(), socket.clone(), buffer[..length].to_vec());
-            self.sandbox.pod.spawn(async move {
-                if let Some(answer) = gateway.answer(service, &query, true).await {
-                    let _ = socket.send_to(&answer, client).await;
-                }
-                drop(permit);
-            });
-        }
+async fn receive(base: Arc<Base>, link: Link, socket: Arc<UdpSocket>) {
+    let mut buffer = [0; 1_500];
+    for turn in (0..BURST).cycle() {
+        pace(turn).await;
+        let Ok((length, client)) = socket.recv_from(&mut buffer).await else { continue };
+        let Some((gateway, service)) = base.user_of(link) else { continue };
+        let permit = gateway.queries.clone().acquire_owned().await;
+        let (socket, query) = (socket.clone(), buffer[..length].to_vec());
+        base.spawn(async move {
+            if let Some(answer) = gateway.answer(service, &query, true).await {
+                let _ = socket.send_to(&answer, client).await;
+            }
+            drop(permit);
+        });
+    }
+}
+
+impl Gateway {
+    pub(super) fn has_ipv6(&self, service: usize) -> bool {
+        self.ipv6_links.contains(&self.sandbox.plan.link_of(service))
     }
 
     async fn serve(&self, service: usize, inside: TcpStream) {
@@ -129,10 +144,10 @@ impl Gateway {
         }
         reset_on_close(&inside, true);
         if target == buckets::ADDRESS.into() && buckets::has_bucket(&self.sandbox.plan.launch.env) {
-            return self.sandbox.relay_to_daemon(&self.sandbox.pod.buckets, inside, ()).await;
+            return self.sandbox.relay_to_daemon(&self.sandbox.pod.base.buckets, inside, ()).await;
         }
         if self.sandbox.is_hairpin(service, target) {
-            return self.sandbox.relay_to_daemon(&self.sandbox.pod.hairpin.backlog, inside, ()).await;
+            return self.sandbox.relay_to_daemon(&self.sandbox.pod.base.hairpins, inside, ()).await;
         }
         if let Some(name) = self.sandbox.private_name(service, target.ip()) {
             return self.sandbox.call(inside, name, target.port()).await;
@@ -142,7 +157,7 @@ impl Gateway {
         }
         self.sandbox.lease.held().await;
         match connect(target, &inside).await {
-            Ok(outside) => self.sandbox.lease.relay(inside, outside, Some(&self.sandbox.pod.meter)).await,
+            Ok(outside) => self.sandbox.lease.relay(inside, outside, Some(&self.sandbox.pod.base.meter)).await,
             Err(error) => self.report(service, &format!("outbound connection to {target} failed: {error}")),
         }
     }

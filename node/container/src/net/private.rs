@@ -1,7 +1,6 @@
 //! Names of the tenant's other apps. Each gets an address whose connections are handed over to the daemon.
 
 use std::{
-    collections::BTreeMap,
     fmt,
     net::{IpAddr, Ipv4Addr},
     sync::Mutex,
@@ -13,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 
 use super::buckets::Backlog;
-use crate::{PodSpec, pod::Sandbox};
+use crate::pod::{Pod, Sandbox};
 
 /// Outside the pod's subnet, so that connections are redirected like outbound ones.
 const FIRST: Ipv4Addr = Ipv4Addr::new(10, 91, 0, 1);
@@ -54,19 +53,14 @@ impl fmt::Display for PrivateName {
     }
 }
 
+#[derive(Default)]
 pub(crate) struct Private {
     pub(crate) backlog: Backlog<(PrivateName, u16)>,
-    links: BTreeMap<String, PrivateName>,
     /// By address. An address is never reused, because apps cache them.
     resolved: Mutex<Vec<PrivateName>>,
 }
 
-impl Private {
-    pub(crate) fn new(spec: &PodSpec) -> Self {
-        let resolved = Mutex::new(spec.links.values().cloned().collect());
-        Self { backlog: Backlog::default(), links: spec.links.clone(), resolved }
-    }
-
+impl Pod {
     pub(super) fn link(&self, name: &str) -> Option<PrivateName> {
         self.links.get(&name.to_ascii_lowercase()).cloned()
     }
@@ -74,11 +68,10 @@ impl Private {
 
 impl Sandbox {
     pub(super) fn resolve_private(&self, service: usize, host: &str) -> Option<Ipv4Addr> {
-        let name =
-            self.pod.private.link(host).or_else(|| PrivateName::parse(host)).filter(|it| self.may_call(service, it))?;
-        let mut resolved = lock(&self.pod.private.resolved);
-        let at =
-            resolved.iter().position(|it| *it == name).or((resolved.len() < NAMES_MAX).then_some(resolved.len()))?;
+        let name = self.pod.link(host).or_else(|| PrivateName::parse(host)).filter(|it| self.may_call(service, it))?;
+        let mut resolved = lock(&self.pod.base.private.resolved);
+        let has_room = resolved.len() < NAMES_MAX || self.pod.link(host).is_some();
+        let at = resolved.iter().position(|it| *it == name).or(has_room.then_some(resolved.len()))?;
         if at == resolved.len() {
             resolved.push(name);
         }
@@ -88,21 +81,21 @@ impl Sandbox {
     pub(super) fn private_name(&self, service: usize, address: IpAddr) -> Option<PrivateName> {
         let IpAddr::V4(address) = address else { return None };
         let at = address.to_bits().checked_sub(FIRST.to_bits())?;
-        lock(&self.pod.private.resolved).get(at as usize).filter(|it| self.may_call(service, it)).cloned()
+        lock(&self.pod.base.private.resolved).get(at as usize).filter(|it| self.may_call(service, it)).cloned()
     }
 
     /// A service on internal networks reaches only the rest of its compose file.
     fn may_call(&self, service: usize, name: &PrivateName) -> bool {
-        !self.plan.services()[service].internal || self.pod.private.links.values().any(|it| it == name)
+        !self.plan.services()[service].internal || self.pod.links.values().any(|it| it == name)
     }
 
     /// Without volumes the bytes never pass through the runner.
     pub(super) async fn call(&self, inside: TcpStream, name: PrivateName, port: u16) {
         if self.lease.can_lapse() {
             self.lease.held().await;
-            self.relay_to_daemon(&self.pod.private.backlog, inside, (name, port)).await;
+            self.relay_to_daemon(&self.pod.base.private.backlog, inside, (name, port)).await;
         } else {
-            self.pod.private.backlog.offer(inside, (name, port)).await;
+            self.pod.base.private.backlog.offer(inside, (name, port)).await;
         }
     }
 }

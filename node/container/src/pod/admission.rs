@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bocage_workload::{MountSource, Service};
-use nix::sys::signal::Signal;
 
 use crate::host::probe::architecture;
 use crate::{Error, Launch, PodSpec, Result};
@@ -58,36 +57,9 @@ fn check_service(launch: &Launch, service: &Service, mounted: &mut BTreeSet<Stri
             MountSource::Volume(_) | MountSource::Files(_) | MountSource::Scratch | MountSource::Tmpfs => {}
         }
     }
-    stop_signal(service).map(drop)
+    service.stop_signal_number().map(drop).map_err(|invalid| Error::app(invalid.0))
 }
 
 pub(super) fn undeclared_volume(name: &str) -> Error {
     Error::app(format!("the app has no volume {name:?}\nDeclare it, or remove the mount."))
-}
-
-pub(super) fn stop_signal(service: &Service) -> Result<u8> {
-    let given = service.stop_signal.as_deref().or(service.image.config.stop_signal.as_deref());
-    let given = given.filter(|it| !it.is_empty()).unwrap_or("TERM");
-    let name = given.trim().to_ascii_uppercase();
-    let name = name.trim_start_matches("SIG");
-    let offset = |base: u8, text: &str| base.checked_add_signed(if text.is_empty() { 0 } else { text.parse().ok()? });
-    let number = match name.split_at_checked(5) {
-        Some(("RTMIN", rest)) => offset(34, rest),
-        Some(("RTMAX", rest)) => offset(64, rest),
-        _ => name.parse().ok().or_else(|| (format!("SIG{name}").parse::<Signal>().ok()? as i32).try_into().ok()),
-    };
-    let unknown = || Error::app(format!("unknown stop signal {given:?}\nUse a name such as SIGTERM, or a number."));
-    number.filter(|number| (1..=64).contains(number)).ok_or_else(unknown)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stop_signals_are_names_or_numbers() {
-        let number = |name: &str| stop_signal(&Service { stop_signal: Some(name.into()), ..Service::default() }).ok();
-        assert_eq!(["", "SIGQUIT", "int", "9", "SIGRTMIN+3", "RTMAX"].map(number), [15, 3, 2, 9, 37, 64].map(Some));
-        assert_eq!(["0", "65", "SIGNOPE", "RTMAX+1"].map(number), [None; 4]);
-    }
 }

@@ -85,8 +85,12 @@ impl Supervisor<'_> {
         if let Err(problem) = self.come_up(check.as_ref()).await {
             return problem;
         }
-        if check.is_none() && self.awaited().is_some() {
-            self.until_listening().await;
+        let is_taking_over = !self.pod.progress(self.index).is_open;
+        if check.is_none() && (self.awaited().is_some() || is_taking_over) {
+            self.until_listening(is_taking_over).await;
+        }
+        if let Err(error) = self.open().await {
+            return error.message;
         }
         self.mark_healthy();
         let Some(check) = check else { return pending().await };
@@ -202,7 +206,7 @@ impl Supervisor<'_> {
 
     async fn until_wrong_port(&self, port: u16, patience: Duration) -> String {
         let mut elsewhere = Duration::ZERO;
-        let own = self.sandbox.hairpin_ports(self.index);
+        let own = self.pod.hairpin.ports(&self.sandbox.plan, self.index);
         let declared = self.sandbox.plan.declared_ports(self.index);
         loop {
             self.sandbox.lease.sleep(LISTENING_INTERVAL).await;

@@ -86,7 +86,8 @@ impl Log {
         self.0.send_modify(|backlog| backlog.closed = true);
     }
 
-    pub(super) async fn capture(&self, service: usize, stderr: bool, pipe: impl AsyncRead + Unpin) {
+    /// Splits a pipe's bytes into lines.
+    pub(super) async fn capture(pipe: impl AsyncRead + Unpin, output: impl Fn(String)) {
         let (mut pipe, mut line, mut read) = (BufReader::new(pipe), Vec::new(), 0);
         loop {
             let room = (LINE_BYTES_MAX - line.len()) as u64;
@@ -96,7 +97,7 @@ impl Log {
             // A character that the split cuts moves to the next line.
             let cut = if line.len() == LINE_BYTES_MAX { line.utf8_chunks().last() } else { None };
             let end = line.len() - cut.map_or(0, |chunk| chunk.invalid().len());
-            self.output(service, stderr, String::from_utf8_lossy(&line[..end]).trim_end_matches(['\n', '\r']).into());
+            output(String::from_utf8_lossy(&line[..end]).trim_end_matches(['\n', '\r']).into());
             line.drain(..end);
             read += end + LINE_OVERHEAD_BYTES;
             if read >= READ_BYTES_MAX {
@@ -146,7 +147,7 @@ mod tests {
     #[tokio::test]
     async fn long_lines_are_split_between_characters() {
         let (log, long) = (Log::new(vec!["web".into()]), "€".repeat(LINE_BYTES_MAX / 2));
-        log.capture(0, false, format!("{long}\r\nunfinished").as_bytes()).await;
+        Log::capture(format!("{long}\r\nunfinished").as_bytes(), |line| log.output(0, false, line)).await;
         let lines: Vec<_> = log.0.borrow().lines.iter().map(|line| line.text.clone()).collect();
         assert_eq!(lines[..2].concat(), long);
         assert_eq!(lines[2..], ["unfinished"]);

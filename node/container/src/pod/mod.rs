@@ -2,6 +2,10 @@
 
 pub(crate) mod admission;
 pub(crate) mod lifecycle;
+pub(crate) mod base;
+mod resources;
+mod layout;
+mod update;
 mod service;
 mod readiness;
 mod health;
@@ -9,18 +13,22 @@ pub(crate) mod session;
 mod log;
 
 use std::{
-    sync::{Arc, OnceLock, Weak},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
 };
 
+use bocage_workload::internal::Changes;
+use futures::FutureExt as _;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
+use self::{base::Base, update::Bequest};
 use crate::{
-    Error, ErrorKind, PodSpec, PodStatus, Result, ServiceState, ServiceStatus,
+    Error, ErrorKind, PodSpec, PodStatus, PrivateName, Result, ServiceState, ServiceStatus,
     api::{OutOfMemory, PodReport},
     holder::{Plan, handle::Holder},
-    net::{buckets::Backlog, hairpin::Hairpin, ingress::Ingress, lease::Lease, meter::Meter, private::Private},
+    net::{hairpin::Hairpin, ingress::Ingress, lease::Lease},
     redact::Redactor,
 };
 
@@ -41,21 +49,21 @@ pub(crate) struct Pod {
     purpose: Purpose,
     has_volumes: bool,
     pub(crate) stop_time: Duration,
-    /// Starts the ids of its containers, and no other pod's.
-    prefix: String,
+    pub(crate) base: Arc<Base>,
     pub(crate) log: log::Log,
-    pub(crate) buckets: Backlog,
     pub(crate) hairpin: Hairpin,
-    pub(crate) private: Private,
-    pub(crate) meter: Meter,
+    /// Lowercase names that lead to services of other apps.
+    pub(crate) links: BTreeMap<String, PrivateName>,
+    /// Present if it updates another pod.
+    pub(crate) changes: Option<Changes>,
     redactor: Redactor,
     state: watch::Sender<State>,
     sandbox: OnceLock<Weak<Sandbox>>,
+    /// For the services that a pod which updates this one keeps, by the number of their container.
+    bequests: Mutex<BTreeMap<usize, Bequest>>,
+    /// `gone` of the pods that it updates or is updated by.
+    relatives: Mutex<Vec<CancellationToken>>,
     pub(crate) stop: CancellationToken,
-    /// Implies `stop` and `disconnect`.
-    pub(crate) kill: CancellationToken,
-    /// Ends its traffic and background tasks.
-    pub(crate) disconnect: CancellationToken,
     /// All its resources are released, and its name is free.
     pub(crate) gone: CancellationToken,
 }
@@ -63,6 +71,8 @@ pub(crate) struct Pod {
 #[derive(Default)]
 struct State {
     ready: bool,
+    /// The release command has succeeded.
+    is_released: bool,
     failure: Option<Error>,
     services: Vec<Progress>,
 }
@@ -82,6 +92,16 @@ struct Progress {
     /// Why its health check fails, while it is left running.
     unhealthy: Option<String>,
     was_healthy: bool,
+    /// It takes the connections to the service's address, and its old self no longer does.
+    is_open: bool,
+    displacement: Option<Displacement>,
+}
+
+/// A service makes way for an update.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Displacement {
+    Asked,
+    Done,
 }
 
 /// A pod whose namespaces and mounts exist.
@@ -91,15 +111,16 @@ pub(crate) struct Sandbox {
     pub(crate) holder: Holder,
     pub(crate) lease: Lease,
     pub(crate) ingress: Ingress,
+    /// Of the pod that it updates, until that is gone.
+    old: Weak<Sandbox>,
     sessions: Semaphore,
 }
 
 impl Pod {
-    pub(crate) fn new(spec: &PodSpec, purpose: Purpose, prefix: String) -> Self {
+    pub(crate) fn new(spec: &PodSpec, purpose: Purpose, base: Arc<Base>) -> Self {
         let launch = &spec.launch;
         let names = launch.app.services.iter().map(|service| service.name.clone());
         let services = names.clone().map(|name| Progress { name, ..Progress::default() }).collect();
-        let kill = CancellationToken::new();
         Self {
             name: launch.pod.clone(),
             owner: launch.owner.clone(),
@@ -107,18 +128,17 @@ impl Pod {
             purpose,
             has_volumes: launch.volumes.is_some(),
             stop_time: launch.app.stop_time(),
-            prefix,
             log: log::Log::new(names.collect()),
             state: watch::Sender::new(State { services, ..State::default() }),
             sandbox: OnceLock::new(),
-            buckets: Backlog::default(),
             hairpin: Hairpin::new(spec),
-            private: Private::new(spec),
-            meter: Meter::default(),
+            links: spec.links.clone(),
+            changes: None,
             redactor: Redactor::new(&spec.redacted),
-            stop: kill.child_token(),
-            disconnect: kill.child_token(),
-            kill,
+            bequests: Mutex::default(),
+            relatives: Mutex::default(),
+            stop: base.kill.child_token(),
+            base,
             gone: CancellationToken::new(),
         }
     }
@@ -158,25 +178,26 @@ impl Pod {
         let services = self.state.borrow().services.clone();
         let out_of_memory = services.iter().filter_map(|it| Some((it.name.clone(), it.out_of_memory?))).collect();
         let unhealthy = services.iter().filter_map(|it| Some((it.name.clone(), it.unhealthy.clone()?))).collect();
+        let displaced = services.iter().filter(|it| it.displacement.is_some()).map(|it| it.name.clone()).collect();
         let written = |index| Some(sandbox.as_ref()?.plan.cgroups.written_bytes(&sandbox.as_ref()?.plan.cgroup(index)));
-        let written_bytes = (0..services.len()).filter_map(written).sum();
+        let written = services.iter().enumerate().filter_map(|(index, it)| Some((it.name.clone(), written(index)?)));
+        let written_bytes_by_service: BTreeMap<_, _> = written.collect();
         let services = services.into_iter().enumerate().map(service).collect();
         PodReport {
             status: PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services },
             out_of_memory,
             unhealthy,
-            written_bytes,
+            written_bytes: written_bytes_by_service.values().sum(),
+            written_bytes_by_service,
+            displaced,
             is_stopping: self.stop.is_cancelled(),
             may_recover: self.may_recover(),
         }
     }
 
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.disconnect.clone().run_until_cancelled_owned(task));
-    }
-
-    fn container_id(&self, container: usize) -> String {
-        format!("{}{container}", self.prefix)
+    /// The task ends with this pod, even if its base lives on.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.base.spawn(self.gone.clone().run_until_cancelled_owned(task).map(drop));
     }
 
     fn is_ready(&self) -> bool {

@@ -103,10 +103,10 @@ impl Supervisor<'_> {
         state == Starting || (exposes && self.sandbox.holder.listening(other).await.is_ok_and(is_closed))
     }
 
-    /// The same for another app, which sees only whether this pod is ready.
-    pub(super) async fn until_listening(&self) {
+    /// The same for another app, which sees only whether this pod is ready, or for the clients of its old self.
+    pub(super) async fn until_listening(&self, has_clients: bool) {
         let declared = &self.sandbox.plan.options.service(&self.service.name).ports;
-        let exposes = !(declared.is_empty() && self.service.image.config.exposed_ports.is_empty());
+        let exposes = has_clients || !(declared.is_empty() && self.service.image.config.exposed_ports.is_empty());
         let limit = WARM_UP_MAX.min(health::start_timeout(&self.sandbox.plan.launch.app) / 2);
         while exposes
             && self.created.elapsed() < limit

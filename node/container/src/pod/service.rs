@@ -1,15 +1,19 @@
 //! Supervises one service: its dependencies, release command, restarts and stop.
 
 use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bocage_workload::{Condition, Restart, Service};
+use bocage_task::lock;
+use bocage_workload::{Condition, Restart, Service, internal::Change};
 use nix::sys::signal::Signal;
 use tokio::net::unix::pipe;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Pod, Progress, Sandbox, admission};
+use super::log::Log;
+use super::update::Inheritance;
+use super::{Pod, Progress, Sandbox};
 use crate::ServiceState::{Completed, Failed, Restarting, Running, Starting, Stopped, Waiting};
 use crate::holder::handle::{Process, SIGKILL};
 use crate::host::probe::architecture;
@@ -34,9 +38,11 @@ pub(super) struct Supervisor<'a> {
 }
 
 /// One run of a container.
-struct Run {
+pub(super) struct Run {
     container: usize,
     process: Process,
+    /// The pod and service whose log gets its output.
+    owner: Arc<Mutex<(Arc<Pod>, usize)>>,
     output: JoinSet<()>,
     _stdin: Option<pipe::Sender>,
 }
@@ -55,17 +61,24 @@ impl<'a> Supervisor<'a> {
     }
 
     /// Returns when the pod is stopping and this service has stopped.
-    pub(super) async fn run(self) {
+    pub(super) async fn run(self, mut inheritance: Option<Inheritance>) {
         let mut current = None;
-        if let Some(Err(error)) = self.pod.stop.run_until_cancelled(self.keep_running(&mut current)).await {
+        if let Some(Err(error)) = self.pod.stop.run_until_cancelled(self.live(&mut current, &mut inheritance)).await {
             self.pod.fail(self.pod.blame(self.index, error));
         }
         self.pod.stop.cancelled().await;
+        let late = inheritance.and_then(|mut inheritance| {
+            inheritance.close();
+            inheritance.try_recv().ok().flatten()
+        });
+        let current = self.bequeath(current);
+        // If this pod's update is being undone, connections go to the old self again.
+        let _ = self.pod.base.route().await;
         for (dependent, _) in self.dependents() {
             self.pod.until(|state| state.services[dependent].state == Stopped).await;
         }
-        if let Some(run) = &mut current {
-            self.terminate(run).await;
+        for mut run in current.into_iter().chain(late) {
+            self.terminate(&mut run).await;
         }
         self.update(|it| it.state = Stopped);
     }
@@ -90,10 +103,46 @@ impl<'a> Supervisor<'a> {
         self.sandbox.plan.options.service(&self.service.name).awaited
     }
 
-    /// Fails only while the pod is starting.
+    /// Fails only while the pod is starting, and does not return otherwise.
+    async fn live(&self, current: &mut Option<Run>, inheritance: &mut Option<Inheritance>) -> Result<Infallible> {
+        let is_kept = inheritance.is_some();
+        if !is_kept || self.sandbox.plan.release_service() == Some(self.index) {
+            self.await_dependencies().await?;
+            self.await_release().await;
+            self.clear_the_way().await;
+            self.run_release_command(current).await?;
+        }
+        if self.change() != Some(Change::Overlap) {
+            self.open().await?;
+        }
+        if let Some(awaited) = inheritance {
+            *current = self.inherit(awaited).await.map(|run| self.adopt(run));
+            *inheritance = None;
+        }
+        loop {
+            let running = async {
+                if !self.pod.progress(self.index).has_ended() {
+                    self.keep_running(current).await?;
+                }
+                std::future::pending::<Result<Infallible>>().await
+            };
+            tokio::select! {
+                biased;
+                () = self.until_displaced() => {}
+                failed = running => return failed,
+            }
+            self.make_way(current).await;
+            self.await_dependencies().await?;
+        }
+    }
+
+    fn adopt(&self, run: Run) -> Run {
+        *lock(&run.owner) = (self.sandbox.pod.clone(), self.index);
+        Run { container: self.index, ..run }
+    }
+
+    /// Returns when the restart policy asks for no further run.
     async fn keep_running(&self, current: &mut Option<Run>) -> Result<()> {
-        self.await_dependencies().await?;
-        self.run_release_command(current).await?;
         let (mut backoff, mut crashes) = (BACKOFF_MIN, 0);
         loop {
             let started = Instant::now();
@@ -163,9 +212,22 @@ impl<'a> Supervisor<'a> {
         Ok(())
     }
 
+    /// New code waits for the release command. A service with another image and no old self may be one that the command
+    /// needs without declaring it.
+    async fn await_release(&self) {
+        let plan = &self.sandbox.plan;
+        let Some(commanded) = plan.release_service().filter(|index| *index != self.index) else { return };
+        let commanded = &plan.services()[commanded];
+        let has_old_self = matches!(self.change(), Some(Change::Restart | Change::Overlap));
+        let is_needed = plan.launch.app.dependencies_of(&commanded.name).contains(&self.service.name[..]);
+        if !is_needed && (has_old_self || self.service.image == commanded.image) {
+            self.pod.until(|state| state.is_released).await;
+        }
+    }
+
     async fn run_release_command(&self, current: &mut Option<Run>) -> Result<()> {
         let container = self.sandbox.plan.services().len();
-        if self.sandbox.plan.containers.get(container).is_none_or(|it| it.service != self.index) {
+        if self.sandbox.plan.release_service() != Some(self.index) {
             return Ok(());
         }
         // It gets one attempt, so a database that has merely started is not enough.
@@ -185,11 +247,15 @@ impl<'a> Supervisor<'a> {
             return Err(Error::app(format!("the release command {}\n{}", exit.cause, exit.advice())));
         }
         self.update(|it| it.obstacle = None);
+        self.pod.state.send_modify(|state| state.is_released = true);
         Ok(())
     }
 
     async fn run_once(&self, current: &mut Option<Run>) -> Result<Exit> {
-        let run = current.insert(self.start(self.index).await?);
+        let (run, known_kills) = match current {
+            Some(inherited) => (inherited, self.sandbox.plan.cgroups.oom_kills(&self.sandbox.plan.cgroup(self.index))),
+            None => (current.insert(self.start(self.index).await?), 0),
+        };
         tokio::select! {
             biased;
             status = run.process.wait() => Ok(self.explain(run, status).await),
@@ -201,13 +267,13 @@ impl<'a> Supervisor<'a> {
                 self.terminate(run).await;
                 Ok(Exit::failure("was unhealthy", &problem))
             }
-            never = self.report_oom_kills() => match never {},
+            never = self.report_oom_kills(known_kills) => match never {},
         }
     }
 
     /// The kernel may kill only a worker process, which would otherwise vanish without explanation.
-    async fn report_oom_kills(&self) -> Infallible {
-        let (mut reported, limit) = (0, self.sandbox.plan.memory_bytes(self.index) >> 20);
+    async fn report_oom_kills(&self, mut reported: u64) -> Infallible {
+        let limit = self.sandbox.plan.memory_bytes(self.index) >> 20;
         loop {
             sleep(OOM_INTERVAL).await;
             let kills = self.sandbox.plan.cgroups.oom_kills(&self.sandbox.plan.cgroup(self.index));
@@ -236,20 +302,23 @@ impl<'a> Supervisor<'a> {
         if container == self.index {
             self.update(|it| it.state = Starting);
         }
-        let mut output = JoinSet::new();
+        let (mut output, owner) = (JoinSet::new(), Arc::new(Mutex::new((self.sandbox.pod.clone(), self.index))));
         for (pipe, stderr) in [(pipes.stdout, false), (pipes.stderr, true)] {
-            let (pod, index) = (self.sandbox.pod.clone(), self.index);
-            output.spawn(async move { pod.log.capture(index, stderr, pipe).await });
+            let owner = owner.clone();
+            output.spawn(Log::capture(pipe, move |line| {
+                let (pod, service) = &*lock(&owner);
+                pod.log.output(*service, stderr, line);
+            }));
         }
         let keep_open = self.service.stdin_open && container == self.index;
-        Ok(Run { container, process, output, _stdin: keep_open.then_some(pipes.stdin) })
+        Ok(Run { container, process, owner, output, _stdin: keep_open.then_some(pipes.stdin) })
     }
 
-    async fn terminate(&self, run: &mut Run) {
+    pub(super) async fn terminate(&self, run: &mut Run) {
         // After a failed start without volumes there is nothing to save, and the error should not wait.
         if self.pod.state.borrow().failure.is_none() || self.sandbox.lease.can_lapse() {
             let grace = self.service.stop_grace();
-            run.process.signal(admission::stop_signal(self.service).unwrap_or(SIGKILL));
+            run.process.signal(self.service.stop_signal_number().unwrap_or(SIGKILL));
             if timeout(grace, run.process.wait()).await.is_err() {
                 let seconds = grace.as_secs_f32();
                 self.pod.log.note(self.index, &format!("still running {seconds} s after the stop signal; killing it"));

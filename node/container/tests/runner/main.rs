@@ -16,6 +16,7 @@ mod isolation;
 mod network;
 mod hairpin;
 mod volumes;
+mod updates;
 mod recovery;
 mod rescue;
 mod shutdown;

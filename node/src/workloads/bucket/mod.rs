@@ -39,7 +39,7 @@ use crate::{
     apps::Host,
     instances::{
         Instances,
-        driver::{Driver, Failed, Prepared},
+        driver::{Driver, Failed, Prepared, Running},
     },
 };
 
@@ -133,6 +133,7 @@ impl Driver for Buckets {
         self: Arc<Self>,
         _: &Arc<Description>,
         start: &Start,
+        _: Option<&dyn Running>,
         _: bool,
     ) -> Result<Box<dyn Prepared>, Failed> {
         Ok(Box::new(instance::Release { buckets: self, start: start.clone() }))

@@ -73,7 +73,9 @@ impl Census {
             }
             Some(Some(report)) => {
                 let may_recover = report.may_recover && self.crash_loop(pod).is_none();
-                let of_states = of_services(&report.status.services, public, may_recover);
+                let mut services = report.status.services.clone();
+                services.retain(|service| !report.displaced.contains(&service.name));
+                let of_states = of_services(&services, public, may_recover);
                 let unhealthy =
                     report.unhealthy.keys().next().map(|name| format!("service {name} fails its health check"));
                 unhealthy

@@ -29,6 +29,7 @@ use crate::{instances::driver::Served, runtime::Body};
 /// How long a new pod's routes and TCP ports may take to open. It then serves without them.
 const OPENING_MAX: Duration = Duration::from_secs(20);
 const OPENING_POLL: Duration = Duration::from_millis(100);
+const IDLE_POLL: Duration = Duration::from_millis(10);
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 
 /// An HTTP port, and whether it gets only HTTP/2.
@@ -109,6 +110,12 @@ impl Exposure {
 
     pub(super) async fn drain(&self, within: Duration) {
         join_all(self.upstreams.values().map(|it| it.drain(within)).collect::<Vec<_>>()).await;
+    }
+
+    pub(super) async fn idle(&self) {
+        while self.upstreams.values().any(Upstream::is_busy) {
+            sleep(IDLE_POLL).await;
+        }
     }
 
     /// Fails the requests that wait for the runner or for the volumes' lease.

@@ -13,7 +13,7 @@ use bocage_protocol::{
     codec,
     id::{CellId, ContentHash, TenantId},
     io::Start,
-    network::Network,
+    network::{NETWORK_VARIABLE, Network},
 };
 use bocage_workload::{Mount, Restart, Service};
 use tokio::time::sleep;
@@ -24,13 +24,10 @@ use super::{
     private::{lasting, links},
     rescue,
     runner::VolumeKey,
+    update::{self, Loan},
     values::{self, lacks_secret, restrict},
 };
-use crate::{
-    instances::driver::{Failed, Prepared, Running, open_secrets},
-    runtime::{LogLine, LogSink as _, Stream},
-    settings::wall,
-};
+use crate::instances::driver::{Failed, Prepared, Running, Takeover, open_secrets};
 
 pub(super) struct Release {
     containers: Arc<Containers>,
@@ -39,6 +36,9 @@ pub(super) struct Release {
     label: Label,
     /// The lock on the release command. An adopted pod may have taken it under an earlier daemon.
     may_hold_lock: bool,
+    takeover: Takeover,
+    /// The memory for an update's overlap.
+    loan: Option<Loan>,
 }
 
 /// Releases that differ only in policy or domains share a pod, so they cause no restart.
@@ -56,7 +56,12 @@ pub(super) fn contents(start: &Start) -> ContentHash {
 }
 
 impl Release {
-    pub(super) async fn new(containers: Arc<Containers>, app: &Description, start: &Start) -> Result<Self, Failed> {
+    pub(super) async fn new(
+        containers: Arc<Containers>,
+        app: &Description,
+        start: &Start,
+        serving: Option<&Pod>,
+    ) -> Result<Self, Failed> {
         let mut secrets = open_secrets(start, &containers.host.apps.keys)?;
         let (mut description, options) = images::unpack(&containers, app, &start.workload).await?;
         let lacks = |mount: &Mount| lacks_secret(mount, &options, &secrets);
@@ -70,14 +75,12 @@ impl Release {
         }
         for name in restrict(app, &mut description, &options, &mut secrets) {
             let text = format!("the secret {name:?} is binary, so it is not set as a variable: mount it as a file");
-            let (instance, release) = (start.instance, start.release);
-            containers.host.logs.line(LogLine {
-                at: wall(),
-                instance,
-                release,
-                stream: Stream::Stderr,
-                text: text.into(),
-            });
+            containers.note(start.instance, start.release, text);
+        }
+        if app.policy.scale.max > 1 {
+            for service in &mut description.services {
+                service.hostname.get_or_insert_with(|| values::replica_hostname(&service.name, start.instance.number));
+            }
         }
         let inputs = Some(ContentHash::of(&codec::encode(&(&start.workload, lasting(&start.env), &secrets))));
         let has_served = has_served(app, start)
@@ -90,6 +93,9 @@ impl Release {
         let (origins, edge) = (&containers.origins, options.edge.as_ref());
         let mut network = Network::read(&start.env).map_err(Failed::host)?;
         (network.allow_from, network.group) = (Vec::new(), None);
+        let commit_delay = serving
+            .and_then(|pod| pod.label.commit_delay)
+            .unwrap_or_else(|| values::commit_delay(app.voters().map(|node| containers.host.round_trip(node))));
         let label = Label {
             cell,
             number,
@@ -100,6 +106,8 @@ impl Release {
             inputs,
             url: options.needs_url().then(|| origins.stamp(app, edge)),
             network,
+            commit_delay: Some(commit_delay),
+            updates: None,
         };
         let suffix = label.url.as_ref().map(|it| format!("-{}", &it.hash.to_string()[..8])).unwrap_or_default();
         let launch = Launch {
@@ -107,14 +115,15 @@ impl Release {
             label: serde_json::to_string(&label).map_err(Failed::host)?,
             owner: app.tenant.to_string(),
             app: description,
-            env: lasting(&start.env),
+            // The runner has those settings in other fields, and would restart every service for a new route.
+            env: start.env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect(),
             secrets,
             run_release_command: false,
             volumes: app.policy.has_volumes().then(|| VolumeKey::of_lease(app, number).encode()),
         };
         let url = origins.url(app, edge);
-        let delay = values::commit_delay(app.voters().map(|node| containers.host.round_trip(node)));
-        let mut spec = values::resolve(launch, options, &url, delay).map_err(|invalid| Failed::app(invalid.0))?;
+        let mut spec =
+            values::resolve(launch, options, &url, commit_delay).map_err(|invalid| Failed::app(invalid.0))?;
         spec.has_served = has_served;
         spec.links = links(&start.env);
         if label.serves_http() || label.url_owner().is_some() {
@@ -124,6 +133,8 @@ impl Release {
         }
         Ok(Self {
             may_hold_lock: spec.launch.app.release_command.is_some(),
+            takeover: if app.policy.has_volumes() { Takeover::AfterStop } else { Takeover::Beside },
+            loan: None,
             tenant: app.tenant,
             containers,
             spec,
@@ -152,6 +163,19 @@ impl Release {
         Ok(())
     }
 
+    /// Makes the start an update of the pod that serves, if the runner can do that.
+    pub(super) async fn consider_update(&mut self, serving: Option<&Pod>) -> Result<(), Failed> {
+        // With the same inputs, it is a restart that the tenant has asked for.
+        let is_restart = |old: &Label| old.inputs == self.label.inputs && old.url_hash() == self.label.url_hash();
+        let Some(old) = serving.filter(|pod| !is_restart(&pod.label)) else { return Ok(()) };
+        let Some(planned) = update::plan(&self.containers, old, &self.label, &self.spec).await? else { return Ok(()) };
+        (self.takeover, self.loan) = (planned.takeover, planned.loan);
+        self.label.updates = Some(old.name.clone());
+        self.spec.launch.label = serde_json::to_string(&self.label).map_err(Failed::host)?;
+        self.spec.update = Some(planned.update);
+        Ok(())
+    }
+
     /// A failed rollout is not tried again if that would exceed a restart policy. The next order comes
     /// from the tenant, or from a revert.
     fn would_repeat_a_job(&self, app: &Description) -> bool {
@@ -169,10 +193,15 @@ impl Release {
 
 #[async_trait]
 impl Prepared for Release {
+    fn takeover(&self) -> Takeover {
+        self.takeover
+    }
+
     async fn start(&mut self) -> Result<Arc<dyn Running>, Failed> {
         let (runner, spec) = (self.containers.runner()?, self.spec.clone());
         let launch = &spec.launch;
         self.spec.launch.run_release_command = false;
+        let (update, loan) = (self.spec.update.take(), self.loan.take());
         runner.retiring.wait(self.label.instance(), |name| launch.volumes.is_some() || name == launch.pod).await;
         if launch.volumes.is_some() {
             stop_predecessors(&runner.pods, self.label.cell, self.label.number).await?;
@@ -189,6 +218,9 @@ impl Prepared for Release {
         {
             runner.pods.stop(&pod.name).await?;
             return Err(Failed::app(why));
+        }
+        if let (Some(update), Some(loan)) = (update, loan) {
+            loan.return_after(runner.pods.clone(), update.of);
         }
         self.spec.has_served = true;
         Ok(pod)

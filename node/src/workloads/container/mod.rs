@@ -1,10 +1,12 @@
 //! Containers, which run in the privileged [`runner`] process.
 //!
-//! `launch` turns a release into a `pod`, from the layers that `images` has the runner unpack. `volumes` connects the
-//! runner's volume service to each app's cell. `census` watches the pods' services, and `liveness` the runner and
-//! that service. `values` fills in secrets and the app's `origin`, and `hairpin` serves a pod's calls to that.
+//! `launch` turns a release into a `pod`, from the layers that `images` has the runner unpack, and `update` lets it
+//! keep the unchanged services of the last one. `volumes` connects the runner's volume service to each app's cell.
+//! `census` watches the pods' services, and `liveness` the runner and that service. `values` fills in secrets and the
+//! app's `origin`, and `hairpin` serves a pod's calls to that.
 
 mod launch;
+pub(crate) mod update;
 pub(crate) mod images;
 mod values;
 pub(crate) mod origin;
@@ -20,7 +22,6 @@ mod volumes;
 pub mod runner;
 
 use std::{
-    any::Any,
     collections::BTreeSet,
     sync::{Arc, OnceLock, Weak},
     time::Duration,
@@ -45,6 +46,7 @@ use self::{
     liveness::Liveness,
     origin::Origins,
     pod::{Label, Pod, Retiring},
+    update::Loans,
     volumes::Volumes,
 };
 use super::bucket::Buckets;
@@ -56,8 +58,8 @@ use crate::{
     },
     leaving::Leaving,
     network::Connections,
-    runtime::BoxError,
-    settings::Hosting,
+    runtime::{BoxError, LogLine, LogSink as _, Stream},
+    settings::{Hosting, wall},
 };
 
 /// A runner that takes longer to answer counts as down.
@@ -79,6 +81,7 @@ pub(crate) struct Runner {
     pub(crate) pods: bocage_container::Client,
     pub(crate) volumes: Volumes,
     retiring: Retiring,
+    loans: Loans,
     liveness: Liveness,
     pub(crate) census: watch::Sender<Census>,
 }
@@ -115,11 +118,14 @@ impl Driver for Containers {
         self: Arc<Self>,
         app: &Arc<Description>,
         start: &Start,
+        serving: Option<&dyn Running>,
         is_running: bool,
     ) -> Result<Box<dyn Prepared>, Failed> {
-        let mut release = Release::new(self, app, start).await?;
+        let serving = serving.and_then(Pod::behind);
+        let mut release = Release::new(self, app, start, serving).await?;
         if !is_running {
             release.await_turn(app).await?;
+            release.consider_update(serving).await?;
         }
         Ok(Box::new(release))
     }
@@ -138,16 +144,22 @@ impl Driver for Containers {
 
     async fn stop_strays(&self, instance: InstanceId, serving: Option<&dyn Running>, wanted: Option<&Start>) {
         let Some(runner) = &self.runner else { return };
-        let serving = serving.and_then(|it| (it as &dyn Any).downcast_ref::<Pod>()).map(|pod| pod.name.clone());
+        let serving = serving.and_then(Pod::behind).map(|pod| pod.name.clone());
         let app = self.host.apps.get(instance.cell).await;
+        let mut cancelled_updates = BTreeSet::new();
         for (name, label, _) in self.pods(instance).await {
             let is_wanted = wanted.is_some_and(|start| name.starts_with(&pod_name(start)))
                 && app.as_ref().and_then(|app| label.is_outdated(&self.origins, app)) != Some(true);
             if !is_wanted && serving.as_ref() != Some(&name) {
+                if serving.is_some() && label.updates == serving {
+                    cancelled_updates.insert(name.clone());
+                }
                 let client = runner.pods.clone();
                 runner.retiring.add(instance, name.clone(), async move { drop(client.stop(&name).await) });
             }
         }
+        // Until they are gone, the pod that serves may lack services.
+        runner.retiring.wait(instance, |name| cancelled_updates.contains(name)).await;
     }
 
     async fn kill(&self, instance: InstanceId) {
@@ -225,6 +237,7 @@ impl Containers {
             volumes: Volumes { host: host.clone(), client: bocage_volume::Client::new(runner::volume_socket(&socket)) },
             pods: bocage_container::Client::new(socket),
             retiring: Retiring::default(),
+            loans: Loans::default(),
             liveness: Liveness::default(),
             census: watch::Sender::new(Census::new()),
         });
@@ -250,6 +263,11 @@ impl Containers {
             runner.volumes.destroy(cell).await?;
         }
         Ok(runner.pods.erase_layers(&tenant.to_string(), images::layers_in_use(&self.host).await).await?)
+    }
+
+    /// Adds a line to an app's log.
+    fn note(&self, instance: InstanceId, release: u64, text: String) {
+        self.host.logs.line(LogLine { at: wall(), instance, release, stream: Stream::Stderr, text: text.into() });
     }
 
     /// An instance's pods, and whether each is ready.

@@ -1,6 +1,7 @@
 //! One release of an instance, in the runner.
 
 use std::{
+    any::Any,
     collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
@@ -65,11 +66,21 @@ pub(crate) struct Label {
     /// As they were at its start.
     #[serde(default)]
     pub(super) network: Network,
+    /// An update keeps it, or each deploy would restart the database that uses it.
+    #[serde(default)]
+    pub(super) commit_delay: Option<Duration>,
+    /// The pod whose unchanged services it takes over.
+    #[serde(default)]
+    pub(super) updates: Option<String>,
 }
 
 impl Label {
     pub(super) fn url_owner(&self) -> Option<&bocage_workload::UrlOwner> {
         self.url.as_ref()?.edge.as_ref()?.owner.as_ref()
+    }
+
+    pub(super) fn url_hash(&self) -> Option<ContentHash> {
+        self.url.as_ref().map(|stamp| stamp.hash)
     }
 
     pub(crate) fn of(status: &PodStatus) -> Option<Self> {
@@ -84,7 +95,7 @@ impl Label {
         self.ingress.is_some() || !self.network.routes.is_empty()
     }
 
-    pub(super) fn instance(&self) -> InstanceId {
+    pub(crate) fn instance(&self) -> InstanceId {
         InstanceId { cell: self.cell, number: self.number }
     }
 }
@@ -103,6 +114,10 @@ pub(crate) struct Pod {
 }
 
 impl Pod {
+    pub(super) fn behind(running: &dyn Running) -> Option<&Self> {
+        (running as &dyn Any).downcast_ref()
+    }
+
     /// Also copies the pod's output to the app's log until the pod is gone.
     pub(super) fn follow(containers: &Arc<Containers>, runner: &Runner, name: String, label: Label) -> Arc<Self> {
         let (client, retiring) = (runner.pods.clone(), runner.retiring.clone());
@@ -229,6 +244,10 @@ impl Running for Pod {
                 Frame::Stdin(_) | Frame::CloseStdin | Frame::Resize(..) => {}
             }
         }
+    }
+
+    async fn idle(&self) {
+        self.exposure.idle().await;
     }
 
     /// Resolves when the pod or its runner is gone.

@@ -25,6 +25,11 @@ pub(super) fn commit_delay(round_trips: impl Iterator<Item = Option<Duration>>) 
     COMMIT_DELAY_MAX.min(all.get(all.len() / 2).copied().flatten().unwrap_or_default() / 5)
 }
 
+/// Queue workers register under their hostnames, so replicas must differ. It fits a DNS label.
+pub(super) fn replica_hostname(service: &str, instance: u64) -> String {
+    format!("{service:.42}-{instance}")
+}
+
 /// The secrets that have a placeholder, but no value.
 pub(super) fn unset(options: &Options, secrets: &[(String, Vec<u8>)]) -> Vec<String> {
     let names = options.values.iter().filter_map(|it| if let Value::Secret(name) = it { Some(name) } else { None });

@@ -10,7 +10,7 @@ use std::{
     ffi::OsStr,
     os::unix::ffi::OsStrExt,
     sync::{Arc, Mutex, MutexGuard, mpsc},
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 
 use fuser::{
@@ -29,8 +29,8 @@ const TTL: Duration = Duration::from_hours(24);
 /// The kernel reports that an unlinked file is unused only after `unlink` has returned.
 const FORGET_DELAY: Duration = Duration::from_millis(50);
 
-/// A reply that is due when the batch with this sequence number has committed.
-type Waiter = (u64, ReplyEmpty);
+/// A reply that is due when the batch with this sequence number has committed, and when it was asked for.
+type Waiter = (u64, ReplyEmpty, Instant);
 
 struct Handler {
     fs: Arc<Mutex<Fs>>,
@@ -109,7 +109,7 @@ impl Handler {
 
     fn reply_when_committed(&self, reply: ReplyEmpty) {
         // A reply that is dropped reports EIO.
-        let _ = self.waiters.send((self.overlay.flush(), reply));
+        let _ = self.waiters.send((self.overlay.flush(), reply, Instant::now()));
     }
 
     /// Unlinking or renaming a synced file is a barrier: `SQLite` commits by an unlink that it never syncs.

@@ -98,8 +98,9 @@ fn serve(
     let session = Session::from_fd(handler, device, SessionACL::All, config)?;
     thread::scope(|scope| {
         scope.spawn(|| {
-            for (sequence, reply) in waiting {
+            for (sequence, reply, asked) in waiting {
                 finish(reply, overlay.wait(sequence));
+                overlay.syncs.add(asked.elapsed());
             }
         });
         let _ = ready.send(Ok(()));

@@ -104,6 +104,7 @@ pub(crate) struct Group {
     space: Arc<Space>,
     turns: Arc<Turns>,
     written_bytes: Arc<AtomicU64>,
+    pub(crate) syncs: Arc<crate::syncs::Syncs>,
     /// Its tenant, once the daemon has named that.
     party: Mutex<Party>,
     stop: CancellationToken,
@@ -168,6 +169,7 @@ impl Group {
             space: service.space.clone(),
             turns: service.turns.clone(),
             written_bytes: Arc::default(),
+            syncs: Arc::default(),
             party: Mutex::new(party_of(id, home.me.guard.as_ref())),
             stop: service.stop.child_token(),
             stopped: CancellationToken::new(),

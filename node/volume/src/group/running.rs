@@ -236,8 +236,10 @@ impl Running {
     pub(super) fn open_session(&mut self) -> Session {
         let (stream, inbox) = (random_id(), self.group.inbox.clone());
         let wake = Box::new(move || drop(inbox.send(Box::new(|_| Ok(())))));
+        let mut overlay = Overlay::new(stream, self.store().clone(), wake);
+        overlay.syncs = self.group.syncs.clone();
         let session = Session {
-            overlay: Arc::new(Overlay::new(stream, self.store().clone(), wake)),
+            overlay: Arc::new(overlay),
             closed: CancellationToken::new(),
             stopping: CancellationToken::new(),
         };

@@ -46,6 +46,9 @@ pub struct Intent {
     /// Of a first release, from rules 30 on: the app is staged for an operation that copies this source.
     #[n(9)]
     pub awaits_data: Option<ContentHash>,
+    /// Of a release, from rules 30 on: the commit that it was deployed from. One of over 64 bytes is ignored.
+    #[n(10)]
+    pub commit: Option<String>,
 }
 
 /// A `TenantCommand` with its intent.

@@ -116,6 +116,9 @@ pub struct Provenance {
     pub changed_secrets: bool,
     #[n(3)]
     pub was_reverted: bool,
+    /// See [`Intent::commit`].
+    #[n(4)]
+    pub commit: Option<String>,
 }
 
 impl Revision {

@@ -32,6 +32,8 @@ pub const RULES_OF_OPERATORS: u32 = 30;
 pub const RULES_OF_PAUSES: u32 = 30;
 /// From these rules on failed releases leave the history first, and a first release that failed is marked.
 pub(crate) const RULES_OF_WORKING_HISTORY: u32 = 30;
+/// From these rules on a release records the commit that it was deployed from.
+pub(crate) const RULES_OF_COMMITS: u32 = 30;
 /// From these rules on the cell keeps an operation.
 pub const RULES_OF_OPERATIONS: u32 = 30;
 /// From these rules on a bucket can have encrypted objects, a policy that denies, a website, an index on disk, and shards.

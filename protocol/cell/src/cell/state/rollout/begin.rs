@@ -14,11 +14,17 @@ use crate::cell::{
     Outcome, Release, Secrets, TenantCommand,
     history::Incident,
     rollout::{Intent, Phase, Provenance},
-    state::{Effects, RULES_OF_ROLLOUTS, State, no, rules::RULES_OF_WORKING_HISTORY},
+    state::{
+        Effects, RULES_OF_ROLLOUTS, State, no,
+        rules::{RULES_OF_COMMITS, RULES_OF_WORKING_HISTORY},
+    },
 };
 
 /// The names of the secrets that one release limits to files.
 const FILE_SECRETS_BYTES_MAX: usize = 64 << 10;
+
+/// The commit that a release names.
+const COMMIT_BYTES_MAX: usize = 64;
 
 impl State {
     /// For a cell that has just been created.
@@ -36,7 +42,7 @@ impl State {
             let prices = self.leases.costs().map(|cost| cost.of(&ceiling.quoted).per_hour);
             ceiling.per_hour = prices.fold(ceiling.per_hour, u64::max);
         }
-        self.record_signer(signed, false);
+        self.record_signer(signed, &intent, false);
         self.take_settings(&intent);
         self.follow_rollout();
         self.follow_contract();
@@ -76,7 +82,7 @@ impl State {
         if self.rules >= RULES_OF_WORKING_HISTORY && self.has_only_failed() {
             self.releases.mark_reverted(0);
         }
-        self.record_signer(signed, secrets.is_some());
+        self.record_signer(signed, &intent, secrets.is_some());
         if let Some(secrets) = secrets {
             self.secrets = secrets;
         }
@@ -158,10 +164,11 @@ impl State {
         }
     }
 
-    fn record_signer(&mut self, signed: &Signed<TenantCommand>, changed_secrets: bool) {
+    fn record_signer(&mut self, signed: &Signed<TenantCommand>, intent: &Intent, changed_secrets: bool) {
         let delegation = self.authority.as_ref().and_then(|it| it.delegates.get(&signed.key())?.open().ok());
         let (signer, token) = (Some(signed.key()), delegation.map(|it| it.name));
-        self.releases.set_provenance(Provenance { signer, token, changed_secrets, was_reverted: false });
+        let commit = intent.commit.clone().filter(|it| self.rules >= RULES_OF_COMMITS && it.len() <= COMMIT_BYTES_MAX);
+        self.releases.set_provenance(Provenance { signer, token, changed_secrets, was_reverted: false, commit });
     }
 
     /// A release that does nothing else is not recorded as a deploy.

@@ -145,6 +145,19 @@ fn a_first_release_that_never_started_is_marked_once_it_is_replaced() {
 }
 
 #[test]
+fn a_release_records_a_short_commit_under_the_newest_rules() {
+    for (rules, commit, is_recorded) in
+        [(30, "a".repeat(64), true), (30, "a".repeat(65), false), (29, "a".into(), false)]
+    {
+        let mut story = serving();
+        story.state.rules = rules;
+        story.rolls_out(Intent { commit: Some(commit.clone()), ..Intent::default() }, larger);
+        let recorded = story.state.releases.current().provenance.clone().unwrap().commit;
+        assert_eq!(recorded, is_recorded.then_some(commit), "rules {rules}");
+    }
+}
+
+#[test]
 fn a_release_never_takes_effect_without_its_secrets() {
     let mut story = serving();
     let (first, second) = (story.stages("one"), story.stages("two"));
