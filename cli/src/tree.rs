@@ -11,12 +11,14 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  bocage demo                              run five nodes and a sample app locally
   bocage catalog                           list ready-made apps
   bocage init shop                         create a project from a template
   bocage deploy examples/guestbook         deploy an app from its manifest
   bocage status guestbook                  show where it runs
   bocage logs guestbook -f                 follow its logs
+
+With the full build:
+  bocage demo                              run five nodes and a sample app locally
   bocage node join INVITE                  join a mesh as an operator
   bocage node run                          run your node
 

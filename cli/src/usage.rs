@@ -41,7 +41,8 @@ pub(crate) fn exit(error: &Error) -> ! {
 fn needs_full_build(error: &Error) -> Option<Failure> {
     let name = error.get(ContextKind::InvalidSubcommand)?.to_string();
     let what = format!("`{name}` needs the full build of bocage, and this is the client");
-    let next = "on Linux, install the package, or build it from source: cargo install --locked --path cli";
+    let next =
+        "on Linux, install the package, or build it in a checkout of the source: cargo install --locked --path cli";
     NOT_IN_THE_CLIENT.contains(&name.as_str()).then(|| Failure::new(Exit::Usage, "full-build", what).next(next))
 }
 

@@ -114,7 +114,7 @@ async fn release_to(
     let command =
         if rollout.is_some() { tenant.change(Some(cell), action, intent) } else { tenant.command(Some(cell), action) };
     let applied = package.content.while_copying(control, async || control.submit(cell, &command).await).await?;
-    say.step(format!("release {} is committed", applied.number));
+    say.detail(format!("release {} is committed", applied.number));
     if rollout.is_none() {
         secrets::merge(control, tenant, cell, &there.app, package).await?;
     }

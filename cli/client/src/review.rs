@@ -27,6 +27,8 @@ pub struct Review {
     pub existing: Option<Existing>,
     /// Present if the app has tiers.
     pub group: Option<Group>,
+    /// The secrets that the release needs, and that neither the app has nor this deploy sets.
+    pub unset_secrets: Vec<String>,
     /// Each completes "this deploy".
     losses: Vec<String>,
     /// The app was last deployed from another directory on this machine.
@@ -60,11 +62,11 @@ impl Review {
                 .keep_whole(arrange::obstacle(control, tenant, &project.manifest().policy, existing.as_ref()).await?);
         }
         project.pin_edge(control).await?;
-        warn_of_secrets(tenant, project, existing.as_ref());
+        let unset_secrets = warn_of_secrets(tenant, project, existing.as_ref());
         warn_of_callers(control, tenant, project).await;
         let Some(old) = &existing else {
             warn_of_away(project)?;
-            return Ok(Self { existing, group, losses: Vec::new(), is_from_elsewhere: false });
+            return Ok(Self { existing, group, unset_secrets, losses: Vec::new(), is_from_elsewhere: false });
         };
         if tenant.delegation.is_none() && !project.secrets().is_empty() {
             project.compare_secrets(&secrets::current(control, tenant, old.cell, &app).await?);
@@ -110,7 +112,7 @@ impl Review {
         if let Some(last) = &elsewhere {
             say::warning(format!("{app} was last deployed from {}. For a separate app, add --name", last.display()));
         }
-        Ok(Self { existing, group, losses, is_from_elsewhere: elsewhere.is_some() })
+        Ok(Self { existing, group, unset_secrets, losses, is_from_elsewhere: elsewhere.is_some() })
     }
 
     /// Unless `is_strict`, a script is stopped only from losing something that no manifest of its own asked to lose.
@@ -171,7 +173,8 @@ async fn warn_of_callers(control: &Control, tenant: &Tenant, project: &Project) 
     }
 }
 
-fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existing>) {
+/// Returns those that are missing.
+fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existing>) -> Vec<String> {
     let (app, (_, contents)) = (&project.manifest().app, project.preview());
     let (given, mounted) = (project.secrets(), crate::project::used_secrets(&contents));
     let present = existing.map_or(&[][..], |it| &it.full.status.secrets);
@@ -181,7 +184,8 @@ fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existin
     let generated = project.to_generate(existing);
     let will_set =
         |name: &String| tenant.delegation.is_none() && (given.contains_key(name) || generated.contains_key(name));
-    for name in mounted.iter().filter(|name| !will_set(name) && !present.contains(name)) {
+    let unset: Vec<_> = mounted.iter().filter(|name| !will_set(name) && !present.contains(name)).cloned().collect();
+    for name in &unset {
         say::warning(format!(
             "the secret {name} is not set, so this release cannot start: bocage secrets set {app} {name}"
         ));
@@ -194,6 +198,7 @@ fn warn_of_secrets(tenant: &Tenant, project: &Project, existing: Option<&Existin
             ));
         }
     }
+    unset
 }
 
 /// Best effort: it only serves a later warning.

@@ -36,6 +36,11 @@ impl Say {
         }
     }
 
+    /// A step if it is new to the user, and otherwise a detail.
+    pub fn news(self, is_new: bool, text: impl std::fmt::Display) {
+        if is_new { self.step(text) } else { self.detail(text) }
+    }
+
     /// What happens in detail: with `-v`.
     pub fn detail(self, text: impl std::fmt::Display) {
         if self.verbose > 0 {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
 use bocage_api::{
-    app::{AppStatus, Cell},
+    app::{AppStatus, Cell, Replica},
     health::room::INSTANCE_WAITS,
     rollout::FullStatus,
     words::{HealthState, InstanceState},
@@ -45,7 +45,11 @@ pub async fn current(control: &Control, cell: CellId, allow_stale: bool) -> Resu
     let Some(last) = control.long_poll(&path, DEAD_VOTERS_MAX).await.ok().filter(lacks_quorum) else {
         return Err(failure);
     };
-    control.say.step(format!("\nAs one voter last saw it:\n{}", shown(&last.status)));
+    control.say.step(format!(
+        "\nAs one voter last saw it:\n{}\n\n{}",
+        verdict(&last.status),
+        shown(&last.status, true)
+    ));
     let what = format!("{} ({})", verdict(&last.status), failure.what);
     Err(Failure { what, ..failure }
         .next(format!("wait for its nodes to return, or see what is left: bocage recover {} --look", last.status.app)))
@@ -86,8 +90,9 @@ fn moves(status: &AppStatus) -> Option<String> {
     (!status.moves.is_empty()).then(|| format!("\n{table}{hint}\n"))
 }
 
-pub fn shown(status: &AppStatus) -> String {
-    let mut text = format!("{}\n\n{}", verdict(status), say::bold(&status.app));
+/// Without the verdict. Unless `is_verbose`, it leaves out what needs no attention.
+pub fn shown(status: &AppStatus, is_verbose: bool) -> String {
+    let mut text = say::bold(&status.app);
     let current = status.releases.iter().find(|release| release.current);
     if let Some(current) = current {
         let _ = write!(text, "  release {} (deployed {})", current.number, say::time(current.deployed_ms));
@@ -98,31 +103,38 @@ pub fn shown(status: &AppStatus) -> String {
     }
     text.push('\n');
     for cell in &status.cells {
-        text.push_str(&of_cell(cell));
+        let is_sound =
+            cell.leader.is_some() && cell.replicas.iter().all(|it| it.reachable != Some(false) && !it.misplaced);
+        text.push_str(&if is_verbose || !is_sound { of_cell(cell) } else { places(cell) });
     }
+    let rows = status.instances.iter().map(|instance| {
+        let mut state = instance.state.clone();
+        if let Some(release) = instance.release.filter(|serves| current.is_none_or(|it| it.number != *serves)) {
+            let _ = write!(state, " release {release}");
+        }
+        if let Some(reason) = &instance.reason {
+            let _ = write!(state, ": {reason}");
+        }
+        [
+            instance.number.to_string(),
+            state,
+            instance.operator.clone(),
+            instance.jurisdiction.clone(),
+            instance.site.clone(),
+            say::short(&instance.node_id),
+            instance.generation.to_string(),
+            instance.why.clone(),
+        ]
+    });
     text.push('\n');
-    text.push_str(&say::table(
-        ["INSTANCE", "STATE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "GENERATION", "REASON"],
-        status.instances.iter().map(|instance| {
-            let mut state = instance.state.clone();
-            if let Some(release) = instance.release.filter(|serves| current.is_none_or(|it| it.number != *serves)) {
-                let _ = write!(state, " release {release}");
-            }
-            if let Some(reason) = &instance.reason {
-                let _ = write!(state, ": {reason}");
-            }
-            [
-                instance.number.to_string(),
-                state,
-                instance.operator.clone(),
-                instance.jurisdiction.clone(),
-                instance.site.clone(),
-                say::short(&instance.node_id),
-                instance.generation.to_string(),
-                instance.why.clone(),
-            ]
-        }),
-    ));
+    text.push_str(&if is_verbose {
+        say::table(["INSTANCE", "STATE", "OPERATOR", "JURISDICTION", "SITE", "NODE", "GENERATION", "REASON"], rows)
+    } else {
+        let brief = |[number, state, operator, jurisdiction, site, ..]: [String; 8]| {
+            [number, state, operator, jurisdiction, site]
+        };
+        say::table(["INSTANCE", "STATE", "OPERATOR", "JURISDICTION", "SITE"], rows.map(brief))
+    });
     let (running, wanted) = (running_at_home(status), status.scale_min as usize);
     if let Some(misplaced) = misplaced(status) {
         let stays = "Each moves once a node has capacity for its replacement, within max_price and scale.max.";
@@ -134,7 +146,7 @@ pub fn shown(status: &AppStatus) -> String {
     text.extend(moves(status));
     text.extend(load(status));
     text.extend(jobs(status));
-    if !status.secrets.is_empty() {
+    if is_verbose && !status.secrets.is_empty() {
         let _ = writeln!(text, "\nsecrets: {}", status.secrets.join(", "));
     }
     text
@@ -219,6 +231,12 @@ pub async fn tell_of_a_move(control: &Control, cell: CellId) {
             status.app
         ));
     }
+}
+
+fn places(cell: &Cell) -> String {
+    let place = |replica: &Replica| format!("{} ({})", replica.operator, replica.jurisdiction);
+    let places: Vec<_> = cell.replicas.iter().map(place).collect();
+    format!("replicas at {}; survives {}\n", places.join(", "), survives(&cell.grade))
 }
 
 fn of_cell(cell: &Cell) -> String {

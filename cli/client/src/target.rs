@@ -115,7 +115,8 @@ impl Target {
         let local = || folders::running_node().map(|dir| Self::socket(&dir));
         node.map(|node| Self::Tcp(node.control.clone())).or_else(local).ok_or_else(|| {
             Failure::new(Exit::Usage, Code::NoNode, "no node was specified and no demo is running").next(
-                "run bocage login INVITE, pass --node HOST:PORT, set BOCAGE_NODE, or start a local mesh: bocage demo",
+                "run bocage login INVITE, pass --node HOST:PORT, set BOCAGE_NODE, or start a local mesh with the full \
+                 build: bocage demo",
             )
         })
     }

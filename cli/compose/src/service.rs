@@ -55,6 +55,9 @@ impl Translator<'_> {
         service.user = text("user")?.filter(|it| it != ":");
         service.working_dir = text("working_dir")?;
         service.stop_signal = text("stop_signal")?;
+        if let Some(signal) = node.get("stop_signal").filter(|_| service.stop_signal_number().is_err()) {
+            return Err(signal.expected("a signal", "a name such as SIGTERM, or a number"));
+        }
         service.stop_grace_ms = node.optional("stop_grace_period", Node::millis)?;
         service.read_only = node.flag("read_only")?;
         // A terminal also keeps a shell or development server from reading the end of its input.

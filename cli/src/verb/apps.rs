@@ -1,12 +1,15 @@
 //! `bocage apps`: the tenant's apps, and their health.
+use std::collections::BTreeSet;
+
 use bocage_api::{
-    app::App,
+    app::{App, AppStatus},
     deleted::DeletedApp,
-    words::{AppKind, HealthState},
+    events::AppSummary,
+    words::{AppKind, HealthState, InstanceState},
 };
 use bocage_client::{
-    authority::Owned, control::Control, deleted, failure::Failure, group::Group, invocation::Invocation,
-    regroup::arrange::may_be_tier, tenant::Tenant,
+    authority::Owned, control::Control, deleted, failure::Failure, group::Group, group::naming::may_be_tier,
+    invocation::Invocation, tenant::Tenant,
 };
 use clap::Args;
 use futures::StreamExt as _;
@@ -34,7 +37,10 @@ impl Apps {
             return Ok(());
         }
         let control = at.control(&tenant)?;
-        let apps: Vec<App> = control.get(&format!("/v1/apps?tenant={}&health=true", tenant.id())).await?;
+        let apps = match tenant.token() {
+            Some(token) => of_token(Owned::new(&control, &tenant, token.delegation.cell)).await?,
+            None => control.get(&format!("/v1/apps?tenant={}&health=true", tenant.id())).await?,
+        };
         at.say.result(&grouped(&control, &tenant, &apps).await, |rows| {
             say::table(
                 ["APP", "CELL", "KIND", "HEALTH", "HOSTNAMES"],
@@ -64,6 +70,32 @@ impl Apps {
             at.say.step("You have no apps in this mesh. Deploy one: bocage deploy PATH");
         }
         Ok(())
+    }
+}
+
+/// A token may not list its tenant's apps, but it may read its own app and that app's tiers.
+async fn of_token(main: Owned) -> Result<Vec<App>, Failure> {
+    let tiers = Group::glance(&main).await.into_iter().flat_map(|group| group.tiers).map(|tier| tier.app);
+    let mut apps = Vec::new();
+    for Owned { control, tenant, cell } in tiers.chain([main]).rev() {
+        let status = control.app_status(cell).await?;
+        let found = control.app(tenant.id(), &status.app).await?;
+        apps.extend(found.map(|app| App { summary: Some(summary(&status)), ..app }));
+    }
+    Ok(apps)
+}
+
+fn summary(status: &AppStatus) -> AppSummary {
+    let replicas = status.cells.iter().flat_map(|cell| &cell.replicas).map(|it| (&it.jurisdiction, &it.site));
+    let places = replicas.chain(status.instances.iter().map(|it| (&it.jurisdiction, &it.site)));
+    let (jurisdictions, sites): (BTreeSet<_>, BTreeSet<_>) = places.unzip();
+    AppSummary {
+        health: status.health.clone(),
+        kind: status.kind.clone(),
+        release: status.releases.iter().find(|release| release.current).map_or(0, |release| release.number),
+        instances: status.instances.iter().filter(|it| it.state() == InstanceState::Running).count(),
+        jurisdictions: jurisdictions.into_iter().cloned().collect(),
+        sites: sites.into_iter().cloned().collect(),
     }
 }
 

@@ -73,13 +73,15 @@ impl Deploy {
         let (existing, bucket, folder) = (review.existing.as_ref(), project.bucket.take(), project.folder.take());
         let (account, mut intent) = (Account { control: &control, tenant: &tenant }, Intent::default());
         intent.file_secrets = project.file_secrets(existing);
+        intent.commit = self.what.commit();
         let generated =
             if tenant.delegation.is_none() { generated::values(&project, existing)? } else { BTreeMap::new() };
         let mut package = project.package(tenant.id(), at.say).await?;
         package.generated = generated;
         super::plan::distances::check_near(&control, tenant.id(), &package.manifest).await;
         if let Some(ingress) = package.contents.containers.as_ref().and_then(|it| it.ingress.as_ref()) {
-            at.say.step(format!("the public port is {}:{}", ingress.service, ingress.port));
+            let before = existing.and_then(|it| it.contents.as_ref()?.containers.as_ref()?.ingress.as_ref());
+            at.say.news(before != Some(ingress), format!("the public port is {}:{}", ingress.service, ingress.port));
         }
         if let Some(bucket) = &bucket {
             Box::pin(attach::attach(account, bucket, &mut package)).await?;
@@ -93,7 +95,8 @@ impl Deploy {
                 at.say.step("services with replicas start in order, so this waits despite --no-wait");
             }
             let (control, tenant, file_secrets) = (&control, &tenant, intent.file_secrets);
-            let deployment = Deployment { control, tenant, existing, group, whole: &package, file_secrets };
+            let deployment =
+                Deployment { control, tenant, existing, group, whole: &package, file_secrets, commit: intent.commit };
             Box::pin(deployment.run()).await.map(|deployed| Released { deployed, previous: None })
         } else {
             if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {

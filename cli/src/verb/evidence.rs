@@ -39,7 +39,7 @@ pub(crate) struct Evidence {
     /// The file to create [default: APP-evidence-TIME.json]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// First confirm the voters that `bocage status` lists, as a deploy does
+    /// First confirm the voters that `bocage status -v` lists, as a deploy does
     #[arg(long)]
     confirm: bool,
 }

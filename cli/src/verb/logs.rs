@@ -1,6 +1,7 @@
 //! `bocage logs APP`: what an app prints, on all its hosts.
 mod since;
 mod access;
+mod service;
 
 use std::cell::RefCell;
 
@@ -16,6 +17,7 @@ use clap::Args;
 use http_body_util::BodyExt as _;
 use serde::Deserialize;
 
+use self::service::Only;
 use crate::say;
 
 pub(super) use since::Since;
@@ -39,6 +41,9 @@ pub(crate) struct Logs {
     /// Show visitors' requests instead of the app's output
     #[arg(long)]
     access: bool,
+    /// Show only this service's lines
+    #[arg(long, short, value_name = "NAME", conflicts_with = "access")]
+    service: Option<String>,
 }
 
 /// A line, as far as people look at it.
@@ -73,20 +78,25 @@ impl Logs {
             return access::show(&app.control, app.cell, self.since, self.follow).await;
         }
         let sorted = RefCell::default();
-        let result = match Group::glance(&app).await.filter(Group::is_split) {
-            Some(group) => self.read_all(&group, &sorted).await,
-            None => self.read(&app, None, &sorted).await,
+        let group = Group::glance(&app).await.filter(Group::is_split);
+        let only = match &self.service {
+            Some(name) => Some(Only::find(name, &app, group.as_ref()).await?),
+            None => None,
+        };
+        let result = match group {
+            Some(group) => self.read_all(&group, only.as_ref(), &sorted).await,
+            None => self.read(&app, None, only.as_ref(), &sorted).await,
         };
         sorted.borrow_mut().print();
         result
     }
 
     /// The other parts' lines go on if one's end.
-    async fn read_all(&self, group: &Group, sorted: &RefCell<Sorted>) -> Result<(), Failure> {
+    async fn read_all(&self, group: &Group, only: Option<&Only>, sorted: &RefCell<Sorted>) -> Result<(), Failure> {
         let warn = |app: &str, failure: &Failure| say::warning(format!("lines of {app} are missing: {}", failure.what));
         group.silent.iter().for_each(|(app, failure)| warn(app, failure));
         let all = group.members().map(async |it| {
-            self.read(&it.app, Some(&it.name), sorted).await.inspect_err(|failure| warn(&it.name, failure))
+            self.read(&it.app, Some(&it.name), only, sorted).await.inspect_err(|failure| warn(&it.name, failure))
         });
         futures::future::join_all(all).await.into_iter().collect()
     }
@@ -95,6 +105,7 @@ impl Logs {
         &self,
         Owned { control, cell, .. }: &Owned,
         part: Option<&str>,
+        only: Option<&Only>,
         sorted: &RefCell<Sorted>,
     ) -> Result<(), Failure> {
         let follow = self.follow;
@@ -118,7 +129,9 @@ impl Logs {
                     say::warning(say::printable(&format!(
                         "the node of {operator} in {site} did not answer, so lines may be missing"
                     )));
-                } else if time >= self.since.unwrap_or_default().0 {
+                } else if time >= self.since.unwrap_or_default().0
+                    && only.is_none_or(|only| only.admits(*cell, &text[..end]))
+                {
                     sorted.bytes += line.len();
                     sorted.lines.push((time, line));
                 }

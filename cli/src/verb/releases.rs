@@ -37,6 +37,8 @@ struct Row {
     changes: Option<Vec<Difference>>,
     /// The cell undid it, because it did not start.
     reverted: bool,
+    /// The git commit that it was deployed from, with `-dirty` if files differed from that.
+    commit: Option<String>,
 }
 
 impl Releases {
@@ -57,7 +59,10 @@ impl Releases {
             }
         }
         at.say.result(&rows, |rows| {
-            say::table(["RELEASE", "DEPLOYED", "CONTENT", "BY", "CHANGED", ""], rows.iter().rev().map(Row::cells))
+            say::table(
+                ["RELEASE", "DEPLOYED", "CONTENT", "COMMIT", "BY", "CHANGED", ""],
+                rows.iter().rev().map(Row::cells),
+            )
         });
         Ok(())
     }
@@ -74,10 +79,11 @@ impl Row {
             by: provenance.map(author),
             changes: changes.map(|it| it.into_iter().chain(secrets).collect()),
             reverted: provenance.is_some_and(|it| it.was_reverted),
+            commit: commit_of(this, details),
         }
     }
 
-    fn cells(&self) -> [String; 6] {
+    fn cells(&self) -> [String; 7] {
         let release = &self.release;
         let notes = [
             release.current.then(|| "current".to_owned()),
@@ -96,11 +102,20 @@ impl Row {
             release.number.to_string(),
             say::time(release.deployed_ms),
             say::short(&release.content),
+            say::printable(self.commit.as_deref().unwrap_or("-")),
             say::printable(self.by.as_deref().unwrap_or("-")),
             say::printable(&changed),
             notes.into_iter().flatten().collect::<Vec<_>>().join(", "),
         ]
     }
+}
+
+/// A rollback or a change of settings has the commit of the last deploy with its content.
+fn commit_of(release: Option<&Deployment>, all: &[Deployment]) -> Option<String> {
+    let release = release?;
+    let mut same =
+        all.iter().rev().filter(|it| it.number <= release.number && it.release.workload == release.release.workload);
+    same.find_map(|it| it.provenance.as_ref()?.commit.clone())
 }
 
 fn author(provenance: &Provenance) -> String {

@@ -56,16 +56,21 @@ impl Rollback {
             && self.to.is_none()
             && is_complete
         {
-            return self
-                .confirm_revert(&control, cell, [revert.failed, revert.restored, revert.current].map(|it| it.release))
-                .await;
+            let (failed, kept) = (format!("release {}", revert.failed.release), [revert.restored, revert.current]);
+            return self.confirm_revert(&control, cell, &failed, kept.map(|it| it.release)).await;
         }
         if let Some(&Release { number, rolled_back_to: Some(to), .. }) = releases.iter().find(|it| it.current)
             && group.as_ref().is_some_and(Group::follows_failure)
             && self.to.is_none()
             && is_complete
         {
-            return self.confirm_revert(&control, cell, [number - 1, to, number]).await;
+            return self.confirm_revert(&control, cell, &format!("release {}", number - 1), [to, number]).await;
+        }
+        if let Some(tier) = group.as_ref().and_then(Group::reverted_tier).filter(|_| self.to.is_none() && is_complete)
+            && let Some(&Release { number, .. }) = releases.iter().find(|it| it.current)
+        {
+            let failed = format!("the last deploy of {}", tier.name);
+            return self.confirm_revert(&control, cell, &failed, [number, number]).await;
         }
         let to = match (self.to, &group) {
             (Some(to), _) => Some(to),
@@ -114,17 +119,17 @@ impl Rollback {
         &self,
         control: &Control,
         cell: CellId,
-        [failed, to, number]: [u64; 3],
+        failed: &str,
+        [to, number]: [u64; 2],
     ) -> Result<(), Failure> {
         let app = &self.app;
-        say::warning(format!(
-            "release {failed} did not start, and was rolled back already. To go back further, add --to N"
-        ));
+        say::warning(format!("{failed} did not start, and was rolled back already. To go back further, add --to N"));
         if !self.no_wait {
             bocage_client::deployment::until_running(control, cell, number).await?;
         }
         let applied = Applied { index: 0, outcome: "released".into(), number };
-        control.say.done(&applied, format!("{app} stays on release {to}, as release {number}."));
+        let alias = if to == number { String::new() } else { format!(", as release {number}") };
+        control.say.done(&applied, format!("{app} stays on release {to}{alias}."));
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! `bocage status APP`: each replica and instance with operator, jurisdiction and site, and why it was placed there.
+//! `bocage status APP`: its health, where it runs, and what needs attention. `--verbose` adds why it runs there.
 
 use std::fmt::Write as _;
 
@@ -12,12 +12,12 @@ use bocage_api::{
 use bocage_client::{
     addresses,
     authority::Owned,
-    away, copies,
+    away, billing, copies,
     failure::Failure,
     group::Group,
     invocation::Invocation,
     services,
-    status::{SLOW, current, lacks_quorum, shown, survives},
+    status::{SLOW, current, lacks_quorum, shown, survives, verdict},
 };
 use bocage_protocol::placement::Grade;
 use clap::Args;
@@ -42,15 +42,22 @@ impl Status {
             && let Some(group) = Group::glance(&app).await
         {
             for tier in &group.tiers {
-                report.parts.push(Box::pin(Report::of(&tier.app, true)).await?);
+                let part = Box::pin(Report::of(&tier.app, true)).await?;
+                billing::add_tier(&mut report.full.status.billing, &part.full.status.billing);
+                report.parts.push(part);
             }
             let tiers: Vec<_> = report.parts.iter().map(|it| (&*it.full.status.app, &it.full.status.health)).collect();
             report.full.status.health = group.health(&report.full.status.health, &tiers);
             report.warnings.extend(group.secret_warnings().await);
         }
+        for part in [&report].into_iter().chain(&report.parts) {
+            super::contract::warn(&part.full);
+        }
         at.say.result(&report, |report| {
             let all = [report].into_iter().chain(&report.parts);
-            all.map(|it| shown(&it.full.status) + &details(it)).collect::<Vec<_>>().join("\n")
+            let is_verbose = at.say.verbose > 0;
+            let parts: Vec<_> = all.map(|it| shown(&it.full.status, is_verbose) + &details(it, is_verbose)).collect();
+            format!("{}\n\n{}", verdict(&report.full.status), parts.join("\n"))
         });
         Ok(())
     }
@@ -72,7 +79,6 @@ impl Report {
     async fn of(&Owned { ref control, cell, .. }: &Owned, allow_stale: bool) -> Result<Self, Failure> {
         let full = current(control, cell, allow_stale).await?;
         let status = &full.status;
-        super::contract::warn(&full);
         let services = services::list(control, cell, status).await;
         let mut warnings = services::warnings(&services);
         let addresses = addresses::list(control, cell).await;
@@ -87,7 +93,7 @@ impl Report {
     }
 }
 
-fn details(Report { full, services, addresses, domains, warnings, .. }: &Report) -> String {
+fn details(Report { full, services, addresses, domains, warnings, .. }: &Report, is_verbose: bool) -> String {
     let (status, mut text) = (&full.status, String::new());
     if !services.is_empty() {
         let _ = write!(text, "\n{}", services::table(services));
@@ -96,10 +102,11 @@ fn details(Report { full, services, addresses, domains, warnings, .. }: &Report)
     for warning in warnings {
         let _ = writeln!(text, "\n{}: {warning}", say::bold("warning"));
     }
-    if domains.iter().any(|it| it.custom || it.automatic || it.certificate.is_some()) {
+    let needs_attention = domains.iter().any(|it| it.custom || it.taken || it.problem.is_some());
+    if needs_attention || (is_verbose && domains.iter().any(|it| it.automatic || it.certificate.is_some())) {
         let _ = write!(text, "\n{}", report::table(domains));
     }
-    if !status.volumes.is_empty() {
+    if is_verbose && !status.volumes.is_empty() {
         let _ = writeln!(text, "\nvolumes: {}", status.volumes.join(", "));
     }
     if full.copies.iter().any(|it| it.state() != CopyState::Current) {
@@ -127,7 +134,7 @@ fn details(Report { full, services, addresses, domains, warnings, .. }: &Report)
     for eviction in &status.evictions {
         let _ = writeln!(text, "\nevicted by {}", say::printable(eviction));
     }
-    if let Some(most) = &full.price_ceiling {
+    if let Some(most) = full.price_ceiling.as_ref().filter(|_| is_verbose) {
         let _ = writeln!(text, "\n{}", bocage_client::ceiling::describe(most));
     }
     if let Some(revert) = full.rollout.as_ref().and_then(Rollout::cause) {

@@ -6,7 +6,8 @@ use bocage_client::{
     deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
-    restore::{self, Source},
+    regroup::removal,
+    restore::{self, Source, Steps},
     volumes::{choice::Wanted, replica::Replica},
 };
 use clap::Args;
@@ -59,11 +60,12 @@ impl Undelete {
         }
         let (source, deleted) =
             (Box::pin(Source::of_app(&control, &tenant, cell, None)).await?, Owned::new(&control, &tenant, cell));
-        let resume = async |copy: &Owned| backups::resume(at, &deleted, copy, &app, name).await;
+        let steps = Steps {
+            before_start: async |copy: &Owned| backups::resume(at, &deleted, copy, &app, name).await,
+            after_start: async |copy: &Owned| removal::revive_all(copy, &self.placement).await,
+        };
         let live =
-            Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, resume)).await?;
-        let copy = Owned::new(&control, &tenant, live.cell.parse().expect("a node names cells by their ids"));
-        Box::pin(bocage_client::regroup::removal::revive_all(&copy, &self.placement)).await?;
+            Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, steps)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(
             "The deleted copy stays until it expires. To erase it now: bocage rm {} --purge",

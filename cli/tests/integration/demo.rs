@@ -146,7 +146,7 @@ fn every_verb_does_what_it_says(demo: &Demo) {
     assert!(replicas.iter().all(|replica| !replica["why"].as_str().unwrap().is_empty()));
     let running = status["instances"].as_array().unwrap().iter().filter(|instance| instance["state"] == "running");
     assert!(running.count() >= 3, "{status}");
-    let people = person.types(&["status", "guestbook"]);
+    let people = person.types(&["status", "guestbook", "--verbose"]);
     assert!(people.out.contains("leader") && people.out.contains("is home"), "{}", people.out);
 
     // Without --node, the newest demo is asked.

@@ -38,6 +38,15 @@ pub fn warn(app: &str, standing: &Standing) {
     }
 }
 
+/// Counts what a tier has spent towards its main app's budget.
+pub fn add_tier(main: &mut Standing, tier: &Standing) {
+    if let (Some(whole), Some(part)) = (&mut main.budget, &tier.budget)
+        && whole.currency == part.currency
+    {
+        whole.spent_micros = whole.spent_micros.saturating_add(part.spent_micros);
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let code = match error {

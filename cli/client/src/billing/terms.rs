@@ -52,6 +52,12 @@ pub async fn amend(app: &Owned, change: impl FnOnce(&mut Terms)) -> Result<(), F
     control.call(Method::POST, &format!("/v1/cells/{cell}/mandate"), codec::encode(&mandate).0).await.map(drop)
 }
 
+/// Gives a tier that has no budget its main app's, so that it counts what it spends.
+pub(crate) async fn share_budget(main: &Owned, tier: &Owned) -> Result<(), Failure> {
+    let Some(budget) = read(main).await?.1.budget else { return Ok(()) };
+    amend(tier, |terms| terms.budget = terms.budget.or(Some(budget))).await
+}
+
 /// Part of every deploy, which works without it.
 pub async fn confirm(app: &Owned) {
     if app.tenant.delegation.is_none()

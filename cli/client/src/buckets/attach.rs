@@ -1,6 +1,9 @@
 //! Gives an app the variables and the key for the `[bucket]` in its manifest.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bocage_api::bucket_keys::{Key, Scope};
 use bocage_formats::bucket::BUCKET_HOST;
@@ -11,7 +14,7 @@ use bocage_protocol::{
 };
 
 use crate::{
-    buckets::storage::Account,
+    buckets::storage::{Account, Storage},
     failure::{Exit, Failure},
     project::Package,
     say, secrets,
@@ -54,7 +57,7 @@ pub async fn attach(account: Account<'_>, bucket: &Attachment, package: &mut Pac
         account.control.say.step("a deploy token cannot change bucket keys, so the app keeps its current one");
         return Ok(());
     }
-    let (storage, label) = (account.bucket(&bucket.name).await?, label(&package.manifest.app));
+    let (storage, label) = (find(account, bucket, &package.manifest).await?, label(&package.manifest.app));
     let existing = storage.keys().await?.keys.into_iter().find_map(|(id, key)| match key.scope {
         Scope::Bucket { bucket: name, secret }
             if key.name == label && name == bucket.name && key.read_only == bucket.read_only =>
@@ -70,6 +73,21 @@ pub async fn attach(account: Account<'_>, bucket: &Attachment, package: &mut Pac
     let values = [id, secret, storage.endpoint(Duration::ZERO).await?];
     package.secrets.extend(SECRETS.into_iter().zip(values).map(|(name, value)| (name.into(), value.into())));
     Ok(())
+}
+
+/// Finds the bucket, and warns if the app's uploads would leave its home.
+pub async fn find<'a>(account: Account<'a>, bucket: &Attachment, app: &Manifest) -> Result<Storage<'a>, Failure> {
+    let (storage, home) = (account.bucket(&bucket.name).await?, &app.policy.home);
+    if !home.is_empty() {
+        let status = account.control.app_status(storage.cell).await?;
+        let places = status.cells.iter().flat_map(|cell| &cell.replicas).map(|replica| &replica.jurisdiction[..]);
+        let outside: BTreeSet<_> = places.filter(|place| home.iter().all(|own| own.to_string() != *place)).collect();
+        if !outside.is_empty() {
+            let (name, places) = (&bucket.name, Vec::from_iter(outside).join(", "));
+            say::warning(format!("the bucket {name} has copies in {places}, outside the home of {}", app.app));
+        }
+    }
+    Ok(storage)
 }
 
 /// Once a rollout has ended, revokes the key that the app no longer holds.

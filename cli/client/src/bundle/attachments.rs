@@ -2,6 +2,7 @@
 //! a plain tar archive, and none is held in memory.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{self, Read, Seek as _, SeekFrom},
     path::{Path, PathBuf},
@@ -59,18 +60,29 @@ impl Attachment {
     }
 }
 
-/// Makes a tree of [`RELEASE`] for its new owner. The files are unpacked under numbers, never under their names.
+/// Makes a tree of [`RELEASE`] for its new owner.
 pub fn tree(archive: impl Read, owner: Owner, scratch: &Path) -> io::Result<Local> {
     let mut tree = Builder::new(owner);
+    for (path, copy) in unpack(archive, scratch)? {
+        tree.add_file(&path, &copy)?;
+    }
+    Ok(tree.finish())
+}
+
+/// The files of [`RELEASE`], by their paths. They are unpacked under numbers, never under their names.
+pub(crate) fn unpack(archive: impl Read, scratch: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
+    let mut files = BTreeMap::new();
     for (number, entry) in tar::Archive::new(archive).entries()?.enumerate() {
         let (mut entry, copy) = (entry?, scratch.join(number.to_string()));
         if !entry.header().entry_type().is_file() {
             return Err(io::Error::other("the release holds something other than files"));
         }
         io::copy(&mut entry, &mut File::create(&copy)?)?;
-        tree.add_file(&entry.path()?.to_string_lossy(), &copy)?;
+        if files.insert(entry.path()?.to_string_lossy().into_owned(), copy).is_some() {
+            return Err(io::Error::other("the release holds a file twice"));
+        }
     }
-    Ok(tree.finish())
+    Ok(files)
 }
 
 /// Downloads a release's files and one snapshot of its volumes into `folder`.

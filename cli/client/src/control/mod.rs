@@ -364,7 +364,11 @@ impl Control {
         let target = self.target.to_string();
         let remedy = if let Target::Https(remote) = &self.target {
             remote.reset();
-            "check your network; a node's endpoint is trusted only after: bocage login INVITE"
+            if connection::may_use_proxy(target.trim_start_matches("https://")) {
+                "check the HTTP proxy in HTTPS_PROXY, or list the node's host without its port in NO_PROXY"
+            } else {
+                "check your network; a node's endpoint is trusted only after: bocage login INVITE"
+            }
         } else {
             "choose another node with --node, or start this one: bocage node run --dir DIR"
         };

@@ -2,7 +2,7 @@
 
 use bocage_api::events::AppHealth;
 
-use super::Group;
+use super::{Group, Member, Retained};
 
 /// From best to worst.
 const STATES: [&str; 8] = ["idle", "healthy", "starting", "unknown", "degraded", "stopped", "deleted", "down"];
@@ -18,6 +18,22 @@ impl Group {
         self.missing().or_else(|| behind.map(|it| format!("{} runs another deploy than {}", it.name, self.main.name)))
     }
 
+    /// Whether a tier with a release command has begun a deploy that the main app does not have yet.
+    pub(crate) fn is_tier_ahead(&self) -> bool {
+        self.listed().any(|tier| self.is_ahead(tier.current()))
+    }
+
+    /// The tier whose release command or start has failed before the main app had that deploy.
+    pub fn reverted_tier(&self) -> Option<&Member> {
+        self.listed()
+            .find(|tier| matches!(&tier.releases[..], [.., last, _] if last.was_reverted && self.is_ahead(last)))
+    }
+
+    fn is_ahead(&self, Retained { record, .. }: &Retained) -> bool {
+        record.previous == Some(self.main.current().number)
+            && self.main.releases.iter().all(|own| own.record.deploy != record.deploy)
+    }
+
     /// What shows that a deploy or rollback is under way, or was interrupted.
     pub fn gap(&self) -> Option<String> {
         let surplus = self.tiers.iter().find(|it| !self.main.record().lists(&it.name));
@@ -26,10 +42,11 @@ impl Group {
 
     pub(crate) fn way_out(&self) -> String {
         let (name, record) = (&self.main.name, self.main.record());
-        match record.previous.filter(|it| *it < self.main.current().number && self.lag().is_some()) {
-            Some(_) => format!("deploy its compose file again, or go back: bocage rollback {name}"),
-            None => "deploy its compose file again".into(),
+        let has_earlier = record.previous.is_some_and(|previous| previous < self.main.current().number);
+        if self.is_tier_ahead() || (has_earlier && self.lag().is_some()) {
+            return format!("deploy its compose file again, or go back: bocage rollback {name}");
         }
+        "deploy its compose file again".into()
     }
 
     /// The worst of its parts'. `tiers` has their names.

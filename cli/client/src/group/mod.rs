@@ -5,6 +5,7 @@
 
 pub(crate) mod record;
 pub mod health;
+pub mod naming;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -23,6 +24,7 @@ use crate::{
     tenant::Tenant,
 };
 
+pub(crate) use self::naming::Renaming;
 pub use self::record::Record;
 
 /// How long a command that only reads waits for a part of a group. It outlasts an election.

@@ -1,5 +1,7 @@
 //! What each release says about its group. Nothing about a group is stored on the tenant's machine.
 
+use std::collections::BTreeMap;
+
 use bocage_protocol::{cell::Release, network::Network};
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,16 @@ impl Record {
 
     pub fn has_tiers(&self) -> bool {
         self.part_of().is_none() && !self.tiers.is_empty()
+    }
+
+    /// The main app, and then the tiers.
+    pub(crate) fn apps(&self) -> Vec<String> {
+        [&self.main].into_iter().chain(self.tiers.iter().map(|tier| &tier.app)).cloned().collect()
+    }
+
+    /// A tier's part of the group's secrets. It keeps one that it no longer uses, because a rollback would need it.
+    pub(crate) fn share(&self, all: &BTreeMap<String, Vec<u8>>, held: &[String]) -> BTreeMap<String, Vec<u8>> {
+        all.clone().into_iter().filter(|(name, _)| !self.withheld.contains(name) || held.contains(name)).collect()
     }
 
     pub(crate) fn lists(&self, app: &str) -> bool {

@@ -35,6 +35,23 @@ struct Tracked<'a> {
     path: &'a str,
 }
 
+/// The short id of the commit that a project is in, with `-dirty` if tracked files differ from it.
+pub(super) fn commit_of(project: &Path) -> Option<String> {
+    let project = std::path::absolute(project).ok()?;
+    let directory = if project.is_dir() { &project } else { project.parent()? };
+    let git = |arguments: &[&str]| {
+        let mut git = Command::new("git");
+        git.args(["-c", "core.fsmonitor=false", "--no-optional-locks"]).args(arguments).current_dir(directory);
+        let output = git.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
+        Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    // A project that Git does not track may lie within an unrelated checkout.
+    git(&["ls-files", "--error-unmatch", "--", "."])?;
+    let commit = git(&["rev-parse", "--short=12", "HEAD"])?;
+    let is_dirty = !git(&["status", "--porcelain", "--untracked-files=no", "--", "."])?.is_empty();
+    Some(if is_dirty { commit + "-dirty" } else { commit })
+}
+
 /// `keeps_modes` is false for a site, whose release has no executable bits.
 pub(super) fn warn(shipped: &Path, keeps_modes: bool) {
     warnings(shipped, keeps_modes).iter().for_each(say::warning);
@@ -108,10 +125,10 @@ impl Change {
             }
             Self::Executable => ("are executable in this release, but not in Git", "run git update-index --chmod=+x"),
             Self::LinkIsFile => {
-                ("are links in Git, but plain files here", "set core.symlinks=true in Git, and check out again")
+                ("are links in Git, but plain files here", "clone again with git clone -c core.symlinks=true")
             }
             Self::LineEnds => {
-                ("have CRLF line ends here, but LF in Git", "set core.autocrlf=input in Git, and check out again")
+                ("have CRLF line ends here, but LF in Git", "clone again with git clone -c core.autocrlf=input")
             }
             Self::MergedNames => ("differ only in case, so this file system keeps one of them", "rename one"),
         };

@@ -20,6 +20,7 @@ use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options};
 use super::{
     Package, compose, single,
     split::{Piece, Split},
+    tier_files,
 };
 use crate::{
     failure::{Exit, Failure},
@@ -102,6 +103,7 @@ impl Draft {
         self.app
             .check()
             .and_then(|()| self.options.check(&self.app))
+            .and_then(|()| self.app.services.iter().try_for_each(|service| service.stop_signal_number().map(drop)))
             .map_err(|error| Failure::new(Exit::Usage, "container", error.0))?;
         manifest.policy.cron.iter().try_for_each(|job| super::jobs::check_target(job, &self.app))?;
         self.reserve(&mut manifest.policy)?;
@@ -133,13 +135,25 @@ pub(super) fn resources(app: &App, options: &Options) -> Resources {
 }
 
 /// `files` may have more than the app needs.
-pub(super) fn pack(
-    Piece { manifest, app, options }: Piece,
+pub(super) fn pack(piece: Piece, files: &BTreeMap<String, PathBuf>, owner: Owner) -> Result<Package, Failure> {
+    pack_with_tiers(piece, &[], files, owner)
+}
+
+/// The same for a main app, whose release also holds [its tiers' files](tier_files).
+pub(super) fn pack_with_tiers(
+    main: Piece,
+    tiers: &[Piece],
     files: &BTreeMap<String, PathBuf>,
     owner: Owner,
 ) -> Result<Package, Failure> {
-    let needed: Vec<_> = options.layers(&app).into_iter().map(bocage_workload::Layer::path).collect();
-    let mut tree = Builder::new(owner);
+    let pieces = || [&main].into_iter().chain(tiers);
+    let layers = pieces().flat_map(|piece| piece.options.layers(&piece.app));
+    let needed: Vec<_> = layers.map(bocage_workload::Layer::path).collect();
+    let apps: Vec<_> = pieces().map(|piece| piece.manifest.app.clone()).collect();
+    let (mut tree, Piece { manifest, app, options }) = (Builder::new(owner), main);
+    for (path, bytes) in tiers.iter().enumerate().flat_map(|(index, tier)| tier_files::encode(index, tier, &apps)) {
+        tree.add_bytes(&path, bytes.into())?;
+    }
     tree.add_bytes(APP_FILE, options.encode_app(&app).into())?;
     let options = Some(options).filter(|it| *it != Options::default());
     options.iter().try_for_each(|it| tree.add_bytes(OPTIONS_FILE, it.encode().into()))?;
@@ -152,7 +166,7 @@ pub(super) fn pack(
 
 async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
     if let Source::Reference { text, .. } = source {
-        say.step(format!("resolving {text}"));
+        say.detail(format!("resolving {text}"));
     }
     if let Source::Build(build) = source {
         super::checkout::warn(&build.context, true);
@@ -171,6 +185,6 @@ async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolv
         &bocage_image::Options { cache: folders::images()?, architecture: architecture.into(), progress },
     )
     .await?;
-    say.step(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));
+    say.detail(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));
     Ok(resolved)
 }

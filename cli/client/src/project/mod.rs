@@ -14,6 +14,8 @@ mod single;
 pub mod source;
 mod replicas;
 pub mod split;
+pub(crate) mod tier_files;
+pub mod restarts;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -148,6 +150,11 @@ impl Package {
 }
 
 impl What {
+    /// An image or an entry of the catalogue has none.
+    pub fn commit(&self) -> Option<String> {
+        (self.image.is_none() && self.path.exists()).then(|| checkout::commit_of(&self.path))?
+    }
+
     pub fn read(&self, name: Option<&str>) -> Result<Project, Failure> {
         let (found, draft) = self.find()?;
         let mut given = if found.file.is_some() || draft.is_some() { Given::Manifest } else { Given::Nothing };

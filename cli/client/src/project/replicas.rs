@@ -45,7 +45,7 @@ impl Draft {
         }
         parts[0].app.clone_from(&manifest.app);
         let whole = Piece { manifest: manifest.clone(), app: self.app.clone(), options: self.options.clone() };
-        Ok(Some(Split { whole, parts, domain: None, files: BTreeMap::new() }))
+        Ok(Some(Split { whole, parts, domain: None, holds_tiers: false, files: BTreeMap::new() }))
     }
 
     /// About replicas and scale settings that have no effect.

@@ -25,6 +25,8 @@ pub struct Split {
     pub parts: Vec<Part>,
     /// The custom domain in the main app's URL, and whether it has a certificate.
     pub domain: Option<(String, bool)>,
+    /// The main app's release holds its tiers' files. Nodes before 0.4.0 would restart it for a change of those.
+    pub(crate) holds_tiers: bool,
     /// By their paths in a release.
     pub(super) files: BTreeMap<String, PathBuf>,
 }
@@ -50,6 +52,28 @@ pub struct Piece {
 impl Part {
     pub fn has(&self, service: &String) -> bool {
         self.services.contains(service)
+    }
+}
+
+impl Piece {
+    pub(crate) const fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// Its services, with only the values and templates that those use.
+    pub(crate) fn used_by_services(&self) -> Contents {
+        let (mut app, mut options, mut contents) = (self.app.clone(), self.options.clone(), Contents::default());
+        drop_unused_values(&mut app, &mut options);
+        (contents.containers, contents.options) = (Some(app), Some(options));
+        contents
+    }
+
+    pub(crate) fn without_unused_seeds(mut self) -> Self {
+        let sources: Vec<_> = self.app.services.iter().flat_map(|it| &it.mounts).map(|it| &it.source).collect();
+        let is_mounted = |name: &String| sources.contains(&&MountSource::Volume(name.clone()));
+        self.options.seeds.retain(|name, _| is_mounted(name));
+        self.options.no_copy.retain(is_mounted);
+        self
     }
 }
 
@@ -95,7 +119,9 @@ impl Split {
     }
 
     pub fn pack(&self, piece: Piece, owner: Owner) -> Result<Package, Failure> {
-        containers::pack(piece, &self.files, owner)
+        let holds_tiers = self.holds_tiers && piece.manifest.app == self.main().app;
+        let tiers: Vec<_> = self.tiers().iter().filter(|_| holds_tiers).map(|part| self.piece(part)).collect();
+        containers::pack_with_tiers(piece, &tiers, &self.files, owner)
     }
 
     pub fn main(&self) -> &Part {
@@ -127,10 +153,7 @@ impl Split {
                 own.ports.insert(*port);
             }
         }
-        let mounts: Vec<_> = app.services.iter().flat_map(|it| &it.mounts).map(|it| it.source.clone()).collect();
-        options.templates.retain(|name, _| mounts.contains(&MountSource::Secret(name.clone())));
-        let texts: Vec<_> = app.texts_mut().chain(options.templates.values_mut()).collect();
-        options.values.retain(|value| texts.iter().any(|it| it.contains(&value.placeholder())));
+        drop_unused_values(app, options);
         if !options.needs_url() {
             options.edge = None;
         }
@@ -222,12 +245,25 @@ impl Split {
         network
     }
 
+    /// The services that take visitors.
+    pub(crate) fn public_services(&self) -> Vec<String> {
+        let exposed = self.exposed().into_iter().map(|(service, _)| service);
+        exposed.chain(self.whole.app.ingress.iter().map(|ingress| ingress.service.clone())).collect()
+    }
+
     /// The services and ports to which the main app passes traffic.
     fn exposed(&self) -> Vec<(String, u16)> {
         let Network { routes, tcp, .. } = self.public_network();
         let endpoints = routes.into_iter().map(|it| it.to).chain(tcp.into_iter().map(|it| it.to));
         endpoints.filter_map(|it| Some((it.service?, it.port))).collect()
     }
+}
+
+fn drop_unused_values(app: &mut App, options: &mut Options) {
+    let mounts: Vec<_> = app.services.iter().flat_map(|it| &it.mounts).map(|it| it.source.clone()).collect();
+    options.templates.retain(|name, _| mounts.contains(&MountSource::Secret(name.clone())));
+    let texts: Vec<_> = app.texts_mut().chain(options.templates.values_mut()).collect();
+    options.values.retain(|value| texts.iter().any(|it| it.contains(&value.placeholder())));
 }
 
 fn networks(service: &Service) -> impl Iterator<Item = &str> {
@@ -243,12 +279,20 @@ fn drop_volumes(policy: &mut Policy) {
     policy.needs = policy.needs.map(|it| it.without(Capabilities::VOLUME | Capabilities::PUBLIC_TCP));
 }
 
+/// Its images are not pulled.
+#[cfg(test)]
+pub(crate) fn of_compose(text: &str) -> Split {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("compose.yaml"), text).unwrap();
+    let what = super::What { path: folder.path().into(), image: None, port: None, move_domains: false };
+    what.read(None).unwrap().split().unwrap().unwrap()
+}
+
 #[cfg(test)]
 mod tests {
     use bocage_workload::Value;
 
     use super::*;
-    use crate::project::What;
 
     const SHOP: &str = "name: shop
 services:
@@ -267,11 +311,7 @@ x-bocage:
   cron: [{name: a, schedule: '0 0 * * *', path: /a}, {name: b, schedule: '0 0 * * *', service: db, command: b}]";
 
     fn split() -> Split {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("compose.yaml"), SHOP).unwrap();
-        let what = What { path: folder.path().into(), image: None, port: None, move_domains: false };
-        let project = what.read(None).unwrap();
-        let mut split = project.split().unwrap().unwrap();
+        let mut split = of_compose(SHOP);
         split.parts.iter_mut().skip(1).for_each(|it| it.app = it.services[0].clone());
         split
     }

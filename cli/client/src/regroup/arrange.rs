@@ -5,8 +5,9 @@ use bocage_api::{
     words::{Code, Role},
 };
 use bocage_compose::Obstacle;
-use bocage_protocol::{capacity::Capabilities, network::Network, placement::Policy};
-use bocage_workload::app_name;
+use bocage_protocol::{
+    capacity::Capabilities, internal::operation::RULES_OF_OPERATIONS, network::Network, placement::Policy,
+};
 use futures::{StreamExt as _, stream};
 use tokio::time::timeout;
 
@@ -15,14 +16,12 @@ use crate::{
     authority::Owned,
     control::{Control, hosts::PARALLEL_MAX},
     failure::{Exit, Failure},
-    group::{GLANCE_MAX, Group, Member, Record, find},
+    group::{GLANCE_MAX, Group, Member, Record, naming},
+    old_nodes::has_rules,
     project::{existing::Existing, split::Split},
     say,
     tenant::Tenant,
 };
-
-/// What a tier's name keeps of a long one, to leave room for a hash in a DNS label.
-const STEM_BYTES_MAX: usize = 54;
 
 /// Why an app that is not yet split must stay whole.
 pub async fn obstacle(
@@ -59,15 +58,16 @@ pub async fn arrange(
         split.parts[index].app = name;
         members.extend(member);
     }
+    split.holds_tiers = existing.is_none_or(|app| has_rules(&app.full.status, RULES_OF_OPERATIONS));
     split.domain = domain(control, tenant, split, existing).await?;
     for index in 0..split.parts.len() {
         let tier = members.iter().find(|it| it.name == split.parts[index].app).map(Member::release);
         let old = if index == 0 { existing.and_then(|it| it.release.as_ref()) } else { tier };
         fit(control, split, index, old.map(|it| &it.policy)).await;
     }
-    tell(control, split);
     let new: Vec<_> =
         split.tiers().iter().map(|it| &it.app).filter(|name| members.iter().all(|it| it.name != **name)).collect();
+    tell(control, split, !new.is_empty());
     if !new.is_empty() {
         warn_of_targets(control, tenant, split, &new).await;
     }
@@ -75,17 +75,6 @@ pub async fn arrange(
         control.say.step(format!("{} is no longer needed, and is deleted after the deploy", tier.name));
     }
     Ok(members)
-}
-
-/// Whether the name could be one of this app's tiers.
-pub fn may_be_tier(name: &str, main: &str) -> bool {
-    name != main && name.starts_with(&format!("{:.STEM_BYTES_MAX$}", format!("{main}-")))
-}
-
-/// The second is for when another app has the first.
-fn candidates(main: &str, service: &str) -> [String; 2] {
-    let (plain, hash) = (app_name(&format!("{main}-{service}")), blake3::hash(format!("{main} {service}").as_bytes()));
-    [plain.clone(), format!("{plain:.STEM_BYTES_MAX$}-{:.6}", hash.to_hex().as_str())]
 }
 
 async fn name(
@@ -96,20 +85,12 @@ async fn name(
     group: Option<&Group>,
 ) -> Result<(String, Option<Member>), Failure> {
     let (main, service) = (&split.main().app, &split.parts[index].services[0]);
-    let names = candidates(main, service);
-    let unused = || names.iter().filter(|name| split.parts[..index].iter().all(|it| it.app != **name));
-    if let Some(tier) = unused().find_map(|name| group?.tier(name)) {
-        return Ok((tier.name.clone(), Some(tier.clone())));
+    let used: Vec<_> = split.parts[..index].iter().map(|part| part.app.clone()).collect();
+    let names = naming::candidates(main, service);
+    match names.iter().filter(|name| !used.contains(name)).find_map(|name| group?.tier(name)) {
+        Some(tier) => Ok((tier.name.clone(), Some(tier.clone()))),
+        None => naming::choose(control, tenant, main, service, &used).await,
     }
-    for name in unused() {
-        let Some(app) = find(control, tenant, name).await? else { return Ok((name.clone(), None)) };
-        // Its main app was deleted or restored without it.
-        if let Some(orphan) = Member::read(app).await?.filter(|it| it.is_tier_of(main)) {
-            return Ok((name.clone(), Some(orphan)));
-        }
-    }
-    let what = format!("service {service} needs an app of its own, but {} are other apps", names.join(" and "));
-    Err(Failure::new(Exit::Conflict, "exists", what).next("rename the service"))
 }
 
 /// As the main app's nodes choose it: the file's first domain, or else the oldest added one with a certificate.
@@ -182,13 +163,16 @@ async fn warn_of_targets(control: &Control, tenant: &Tenant, split: &Split, new:
     }
 }
 
-fn tell(control: &Control, split: &Split) {
+fn tell(control: &Control, split: &Split, has_new_tiers: bool) {
     let (manifest, count) = (&split.whole.manifest, split.parts.len());
     let callers = Network::of(&manifest.env).allow_from;
     for part in &split.parts {
         let (app, services, scale) = (&part.app, part.services.join(", "), part.scale);
         let least = if scale.min == scale.max { String::new() } else { format!("{} to ", scale.min) };
-        control.say.step(format!("{app} runs {services} in {least}{}", say::counted(scale.max as usize, "instance")));
+        control.say.news(
+            has_new_tiers,
+            format!("{app} runs {services} in {least}{}", say::counted(scale.max as usize, "instance")),
+        );
         crate::away::warning(app, &split.piece(part).manifest.policy).inspect(|it| say::warning(it));
         if *app != manifest.app && callers.iter().any(|it| it.service.as_ref().is_none_or(|it| part.has(it))) {
             say::warning(format!("your other apps reach {services} at {app}.internal, not {}.internal", manifest.app));
@@ -201,18 +185,4 @@ fn tell(control: &Control, split: &Split) {
 
 pub fn warn_of_one_instance(app: &str) {
     say::warning(format!("{app} runs one instance, because it has had volumes. To scale it, deploy it with --name"));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_tiers_name_is_a_label_that_starts_like_its_main_apps() {
-        assert_eq!(candidates("shop", "Web_1")[0], "shop-web-1");
-        for main in ["shop".into(), "a".repeat(54), "a".repeat(63)] {
-            let [[_, one], [_, other]] = ["a_b", "a.b"].map(|it| candidates(&main, it));
-            assert!(one != other && app_name(&one) == one && may_be_tier(&one, &main), "{one}");
-        }
-    }
 }

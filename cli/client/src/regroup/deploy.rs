@@ -5,6 +5,9 @@
 //!   a new tier       bridge (the main app still serves, and admits the tier) → tiers → main app
 //!   a tier fewer     main app → tiers → delete the tier
 //! ```
+//!
+//! A tier with the release command comes before the main app. If the command needs a change there, a bridge without the
+//! new code comes first.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +16,14 @@ use bocage_blob::Owner;
 use bocage_protocol::{
     cell::{Release, TokenRole, rollout::Intent},
     id::CellId,
+    network::{NETWORK_VARIABLE, Network},
 };
+use bocage_workload::App;
 
-use super::{arrange, removal, undo::Snapshot};
+use super::{arrange, order::Tiers, removal, undo::Snapshot};
 use crate::{
     authority::Owned,
+    billing::terms,
     ceiling,
     control::Control,
     deployment,
@@ -36,6 +42,9 @@ use crate::{
     tenant::Tenant,
 };
 
+/// The main app's index among the parts.
+const MAIN: usize = 0;
+
 pub struct Deployment<'a> {
     pub control: &'a Control,
     pub tenant: &'a Tenant,
@@ -44,6 +53,7 @@ pub struct Deployment<'a> {
     /// The project as one app.
     pub whole: &'a Package,
     pub file_secrets: Vec<String>,
+    pub commit: Option<String>,
 }
 
 impl Deployment<'_> {
@@ -72,8 +82,9 @@ impl Deployment<'_> {
                 main = Some(self.release(control, tenant, whole).await?);
             }
             for mut package in steps {
-                match main.as_ref().filter(|_| package.manifest.app != whole.manifest.app) {
-                    Some(main) => self.release_tier(main, &mut package, &members).await?,
+                let main_cell = main.as_ref().map(cell_of).or(existing.map(|app| app.cell));
+                match main_cell.filter(|_| package.manifest.app != whole.manifest.app) {
+                    Some(cell) => self.release_tier(cell, &mut package, &members).await?,
                     None => main = Some(self.release(control, tenant, &package).await?),
                 }
             }
@@ -83,7 +94,7 @@ impl Deployment<'_> {
             return Err(snapshot.restore(&record.deploy, failure).await);
         }
         removal::retire(&surplus).await?;
-        Ok(main.expect("the first release is the main app's"))
+        Ok(main.expect("one release is the main app's"))
     }
 
     /// The releases in their order. Whatever can fail without a change fails here.
@@ -96,19 +107,54 @@ impl Deployment<'_> {
             })?;
         }
         let pack = |piece, is_bridge| self.pack(split, piece, Record { is_bridge, ..record.clone() });
-        let mut steps = split.parts.iter().map(|it| pack(split.piece(it), false)).collect::<Result<Vec<_>, _>>()?;
-        let is_needed = new.iter().any(|it| self.is_needed_meanwhile(split, it));
-        if is_needed || (self.existing.is_some() && !new.is_empty()) {
-            let bridge = pack(split.bridge(if is_needed { &new } else { &[] }), true)?;
-            let main = std::mem::replace(&mut steps[0], bridge);
-            steps.push(main);
+        let (is_needed, Tiers { early, late }) =
+            (new.iter().any(|it| self.is_needed_meanwhile(split, it)), split.tier_order());
+        let (bridge, order) = if is_needed || (self.existing.is_some() && !new.is_empty()) {
+            (Some(split.bridge(if is_needed { &new } else { &[] })), [early, late, vec![MAIN]])
+        } else if !early.is_empty() && self.may_skip_main(split).await? {
+            (None, [early, vec![MAIN], late])
+        } else if let Some(bridge) = split.main_before_command(self.running()) {
+            (Some(bridge), [early, vec![MAIN], late])
+        } else {
+            (None, [vec![MAIN], early, late])
+        };
+        let parts = order.concat().into_iter().map(|index| pack(split.piece(&split.parts[index]), false));
+        bridge.map(|bridge| pack(bridge, true)).into_iter().chain(parts).collect()
+    }
+
+    /// The services of all parts.
+    fn running(&self) -> Option<&App> {
+        self.existing?.contents.as_ref()?.containers.as_ref()
+    }
+
+    /// Whether the release command can run against the main app as it is.
+    async fn may_skip_main(&self, split: &Split) -> Result<bool, Failure> {
+        let (Some(Existing { cell, release: Some(old), contents: Some(running), .. }), Some(group)) =
+            (self.existing, self.group)
+        else {
+            return Ok(false);
+        };
+        let settings = |env: &[(String, String)]| {
+            let variables: Vec<_> = env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect();
+            (variables, Network::of(env).allow_from)
+        };
+        let has_its_settings = settings(&old.env) == settings(&split.piece(split.main()).manifest.env);
+        if !has_its_settings || (group.gap().is_some() && !group.is_tier_ahead()) {
+            return Ok(false);
         }
-        Ok(steps)
+        let mut changed = Vec::new();
+        if self.whole.has_secrets() {
+            let before = secrets::current(self.control, self.tenant, *cell, &self.whole.manifest.app).await?;
+            let after = self.whole.secrets_over(before.clone()).into_iter();
+            changed.extend(after.filter(|(name, value)| before.get(name) != Some(value)).map(|(name, _)| name));
+        }
+        // Any other is a variable of every service.
+        Ok(changed.iter().all(|name| self.file_secrets.contains(name)) && split.is_ready_for_command(running, &changed))
     }
 
     /// Whether a new tier's service is serving now or takes over the visitors, or the main app needs it to start.
     fn is_needed_meanwhile(&self, split: &Split, tier: &Part) -> bool {
-        let running = self.existing.and_then(|it| it.contents.as_ref()?.containers.as_ref());
+        let running = self.running();
         running.iter().flat_map(|it| &it.services).any(|it| tier.has(&it.name))
             || (running.is_some() && split.whole.app.ingress.iter().any(|it| tier.has(&it.service)))
             || split.services(split.main()).flat_map(|it| &it.depends_on).any(|it| tier.has(&it.service))
@@ -127,11 +173,11 @@ impl Deployment<'_> {
         Ok(package)
     }
 
-    async fn release_tier(&self, main: &Deployed, package: &mut Package, members: &[Member]) -> Result<(), Failure> {
+    async fn release_tier(&self, main: CellId, package: &mut Package, members: &[Member]) -> Result<(), Failure> {
         let member = members.iter().find(|it| it.name == package.manifest.app);
         let (control, tenant) = member.map_or((self.control, self.tenant), |it| (&it.app.control, &it.app.tenant));
         if tenant.delegation.is_none() {
-            let all = secrets::current(control, tenant, cell_of(main), &main.app).await?;
+            let all = self.whole.secrets_over(secrets::current(control, tenant, main, &self.whole.manifest.app).await?);
             let held = match member {
                 Some(it) => control.app_status(it.app.cell).await?.secrets,
                 None => Vec::new(),
@@ -140,6 +186,12 @@ impl Deployment<'_> {
             package.replaces_secrets = !held.is_empty();
         }
         let cell = cell_of(&self.release(control, tenant, package).await?);
+        if tenant.delegation.is_none()
+            && let Err(failure) =
+                terms::share_budget(&Owned::new(control, tenant, main), &Owned::new(control, tenant, cell)).await
+        {
+            say::warning(format!("the budget does not cover {} yet: {}", package.manifest.app, failure.what));
+        }
         if let Ok(status) = control.app_status(cell).await {
             services::warnings(&services::list(control, cell, &status).await).iter().for_each(say::warning);
         }
@@ -153,6 +205,7 @@ impl Deployment<'_> {
         let work = async {
             let mut intent = Intent::default();
             intent.file_secrets.clone_from(&self.file_secrets);
+            intent.commit.clone_from(&self.commit);
             if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
                 let existing = Existing::without_contents(control, tenant, app).await?;
                 intent.ceiling = ceiling::for_deploy(control, policy, existing.as_ref()).await?;

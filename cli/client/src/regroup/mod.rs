@@ -5,4 +5,5 @@ pub mod deploy;
 pub mod rollback;
 pub mod secrets;
 pub mod removal;
+mod order;
 mod undo;

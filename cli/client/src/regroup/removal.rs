@@ -46,18 +46,21 @@ pub async fn dependants(app: &Owned, purges: bool) -> Result<Vec<Member>, Failur
     Ok(tiers)
 }
 
-/// Brings back the tiers of an app that has been undeleted.
+/// Brings back the deleted tiers of an app that has been undeleted under its own name.
 pub async fn revive_all(app: &Owned, placement: &Placement) -> Result<(), Failure> {
     let Some(group) = Group::of(app).await? else { return Ok(()) };
     let record = group.main.record();
-    for tier in record.tiers.iter().filter(|it| group.tier(&it.app).is_none()) {
-        match group.revivable(&tier.app, &record.deploy).await? {
-            Some(deleted) => deleted.revive(&group.main, placement).await?,
-            None => say::warning(format!(
-                "the copy lacks {}. Deploy its compose file: bocage deploy --name {}",
-                tier.services.join(", "),
-                group.main.name
-            )),
+    for name in record.tiers.iter().map(|tier| &tier.app) {
+        let deleted = match group.tier(name) {
+            None => group.revivable(name, &record.deploy).await?,
+            // An interrupted command has left its copy open.
+            Some(tier) if restore::operation::status(&tier.app).await?.is_some() => {
+                group.deleted(name).await?.into_iter().find(|deleted| deleted.record().deploy == record.deploy)
+            }
+            Some(_) => None,
+        };
+        if let Some(deleted) = deleted {
+            deleted.revive(&group.main, placement).await?;
         }
     }
     Ok(())

@@ -21,6 +21,9 @@ impl Group {
     /// Where a rollback leads by default. `before` is the main app's release before the one that it runs.
     pub fn way_back(&self, releases: &[Release], before: Option<u64>) -> Option<u64> {
         let current = releases.iter().find(|it| it.current)?;
+        if self.is_tier_ahead() {
+            return Some(current.number);
+        }
         // An interrupted rollback is finished, not taken further.
         if current.rolled_back_to.is_some()
             && self.gap().is_some()

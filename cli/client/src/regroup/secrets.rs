@@ -6,7 +6,7 @@ use bocage_protocol::cell::{Secrets, rollout::Intent};
 use crate::{
     authority::Owned,
     failure::{Exit, Failure},
-    group::{Group, Member, Record},
+    group::{Group, Member},
     invocation::Invocation,
     rollout::{self, Change},
     secrets::{self, Updated, Values},
@@ -99,12 +99,5 @@ impl Member {
 
     fn share(&self, all: &Values, held: &Values) -> Values {
         self.record().share(all, &held.keys().cloned().collect::<Vec<_>>())
-    }
-}
-
-impl Record {
-    /// A tier keeps a secret that it no longer uses, because a rollback would need it.
-    pub(super) fn share(&self, all: &Values, held: &[String]) -> Values {
-        all.clone().into_iter().filter(|(name, _)| !self.withheld.contains(name) || held.contains(name)).collect()
     }
 }

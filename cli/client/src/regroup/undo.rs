@@ -40,7 +40,7 @@ impl Snapshot {
             parts.push(Saved { full: member.app.control.full_status(member.app.cell).await?, secrets, member });
         }
         let has_run = parts.iter().all(|it| it.full.rollout.as_ref().is_none_or(|it| !it.is_first));
-        let last_complete = if has_run && group.lag().is_none() {
+        let last_complete = if has_run && (group.lag().is_none() || group.is_tier_ahead()) {
             Some(group.main.current().number)
         } else {
             group.main.record().previous

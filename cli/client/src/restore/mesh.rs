@@ -40,7 +40,9 @@ use crate::{
     deletion,
     deployment::{self, Live},
     failure::{Exit, Failure},
-    folders, say,
+    folders,
+    group::naming,
+    say,
     secrets::encryption,
     streams,
     tenant::Tenant,
@@ -54,8 +56,8 @@ pub(super) struct Import<'a> {
     pub(super) source: &'a Source,
     /// As it will be in the end.
     pub(super) release: Release,
-    secrets: Secrets,
-    domains: &'a [String],
+    pub(super) secrets: Secrets,
+    pub(super) domains: &'a [String],
 }
 
 pub async fn into_mesh(
@@ -65,17 +67,24 @@ pub async fn into_mesh(
     name: Option<&str>,
     placement: &Placement,
 ) -> Result<Live, Failure> {
-    into_mesh_with(control, tenant, source, name, placement, async |_| Ok(())).await
+    let steps = Steps { before_start: async |_: &Owned| Ok(()), after_start: async |_: &Owned| Ok(()) };
+    into_mesh_with(control, tenant, source, name, placement, steps).await
 }
 
-/// `stage` gives the new app what only the caller knows of, before it starts.
+/// Give the new app what only the caller knows of. An interrupted command runs them again.
+pub struct Steps<Before, After> {
+    pub before_start: Before,
+    /// It comes before the tiers that are restored from the release.
+    pub after_start: After,
+}
+
 pub async fn into_mesh_with(
     control: &Control,
     tenant: &Tenant,
     source: &Source,
     name: Option<&str>,
     placement: &Placement,
-    stage: impl AsyncFn(&Owned) -> Result<(), Failure>,
+    steps: Steps<impl AsyncFn(&Owned) -> Result<(), Failure>, impl AsyncFn(&Owned) -> Result<(), Failure>>,
 ) -> Result<Live, Failure> {
     let import = Import::new(control, tenant, source, name, placement).await?;
     let cell = Box::pin(import.begin()).await.map_err(|failure| {
@@ -91,7 +100,7 @@ pub async fn into_mesh_with(
     if is_staging {
         let staged = async {
             Box::pin(import.stage(&app, state.is_some())).await?;
-            Box::pin(stage(&app)).await
+            Box::pin((steps.before_start)(&app)).await
         };
         import.or_discard(cell, staged.await).await?;
     }
@@ -115,12 +124,15 @@ pub async fn into_mesh_with(
             return Err(Failure::new(Exit::Partial, Code::Stopped, what).next("then start it with `bocage scale`"));
         }
     }
-    let live = Box::pin(import.await_start(cell)).await;
-    // Otherwise the same command could not be repeated to wait for the app.
-    if state.is_some() && live.is_ok() {
+    let status = deployment::until_running(control, cell, 1).await?;
+    Box::pin((steps.after_start)(&app)).await?;
+    Box::pin(import.restore_tiers(&app, placement)).await?;
+    let live = Box::pin(import.announce(cell, &status)).await?;
+    // Only now, or the same command could not be repeated to finish.
+    if state.is_some() {
         let _ = operation::close(&app).await;
     }
-    live
+    Ok(live)
 }
 
 impl<'a> Import<'a> {
@@ -136,6 +148,7 @@ impl<'a> Import<'a> {
         placement.apply(&mut release.policy)?;
         placement.sharing.apply(&mut release);
         release.app = name.or(source.bucket.as_deref()).unwrap_or(&original).into();
+        naming::rename_copy(control, tenant, &mut release).await?;
         if release.policy.is_bucket() {
             let old_name = source.bucket.as_ref().unwrap_or(&original);
             Account { control, tenant }.check_new_name(old_name, &release.app).await?;
@@ -366,14 +379,12 @@ impl<'a> Import<'a> {
         Ok(())
     }
 
-    async fn await_start(&self, cell: CellId) -> Result<Live, Failure> {
+    async fn announce(&self, cell: CellId, status: &AppStatus) -> Result<Live, Failure> {
         let (control, app, max) = (self.control, self.release.app.clone(), self.release.policy.scale.max);
-        let (edge, status) = (addresses::edge_of(control).await?, deployment::until_running(control, cell, 1).await?);
+        let edge = addresses::edge_of(control).await?;
         let host =
             control.app(self.tenant.id(), &app).await?.and_then(|it| it.hosts.into_iter().next()).unwrap_or_default();
-        if crate::group::Record::of(&self.release).has_tiers() {
-            control.say.step(format!("its services with replicas are separate apps; check them: bocage status {app}"));
-        } else if status.scale_max > 0 {
+        if status.scale_max > 0 {
             deployment::until_answered(&edge, &host, "/").await?;
         }
         let url = addresses::https_url(control, cell, addresses::FIRST_CERTIFICATE_MAX).await;
@@ -386,7 +397,7 @@ impl<'a> Import<'a> {
         control.say.step(say::green(&format!("{app} is {state} with {data}")));
         crate::addresses::announce(control, cell, max > 0).await;
         let url = url.unwrap_or_else(|| addresses::url(&host, &edge));
-        Ok(Live { app, cell: cell.to_string(), release: current(&status), host, url })
+        Ok(Live { app, cell: cell.to_string(), release: current(status), host, url })
     }
 
     /// Older nodes cannot record it, and show the app as stopped.

@@ -2,6 +2,7 @@
 
 mod source;
 mod mesh;
+mod tiers;
 mod in_place;
 pub mod operation;
 mod placement;
@@ -16,7 +17,7 @@ use crate::{control::Control, deployment::Live, failure::Failure, tenant::Tenant
 
 pub use self::{
     in_place::InPlace,
-    mesh::{into_mesh, into_mesh_with},
+    mesh::{Steps, into_mesh, into_mesh_with},
     placement::Placement,
     source::{Source, extras},
 };

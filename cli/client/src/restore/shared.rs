@@ -1,6 +1,6 @@
 //! What a copy under a new name has in common with its original, and the flags that leave it out.
 
-use bocage_protocol::{capacity::Capabilities, cell::Release};
+use bocage_protocol::{capacity::Capabilities, cell::Release, placement::Policy};
 use clap::Args;
 
 use super::source::Secrets;
@@ -29,10 +29,14 @@ impl Sharing {
         all.iter().filter(|(name, _)| self.keeps_secret(release, name)).cloned().collect()
     }
 
-    pub(super) fn apply(&self, release: &mut Release) {
+    pub(super) fn apply_to_jobs(&self, policy: &mut Policy) {
         if self.without_jobs {
-            release.policy.cron.clear();
+            policy.cron.clear();
         }
+    }
+
+    pub(super) fn apply(&self, release: &mut Release) {
+        self.apply_to_jobs(&mut release.policy);
         if self.without_bucket && bucket_of(release).is_some() {
             release.policy.needs = release.policy.needs.map(|needs| needs.without(Capabilities::BUCKET_ACCESS));
         }

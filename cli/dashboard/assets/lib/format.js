@@ -30,7 +30,8 @@ export function latency(ms) {
 export function bytes(value) {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
   const power = Math.min(Math.floor(Math.log2(value || 1) / 10), units.length - 1);
-  return `${number(value / 1024 ** power, 1)} ${units[power]}`;
+  const scaled = value / 1024 ** power;
+  return `${number(scaled, scaled < 100 ? 1 : 0)} ${units[power]}`;
 }
 
 export function duration(ms) {

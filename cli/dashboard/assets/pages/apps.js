@@ -12,9 +12,14 @@ const TROUBLE = ['unknown', 'degraded', 'down'];
 const stateOf = (app) => app.summary?.health.state ?? 'unknown';
 const urgency = (app) => TROUBLE.indexOf(stateOf(app)) + 1;
 
+function subtitle({ shadowed, part_of, hosts }) {
+  if (shadowed) return 'Shadowed by a newer app with this name';
+  return part_of ? `Part of ${part_of}` : hosts[0];
+}
+
 const name = (it) => html`
-  <a href=${appLink(it.shadowed ? it.cell : it.app)}><strong>${it.app}</strong></a>
-  <small class="clipped">${it.shadowed ? 'Shadowed by a newer app with this name' : it.hosts[0]}</small>`;
+  <a href=${appLink(it.shadowed ? it.cell : (it.part_of ?? it.app))}><strong>${it.app}</strong></a>
+  <small class="clipped">${subtitle(it)}</small>`;
 
 const health = (it) => html`
   ${stateBadge(stateOf(it))}
@@ -41,7 +46,7 @@ function AppList({ apps }) {
   const matches = (it) => `${it.app} ${stateOf(it)} ${it.summary?.kind}`.includes(filter.trim().toLowerCase());
   const rows = apps.filter(matches).sort((a, b) => urgency(b) - urgency(a));
   const stats = [
-    ['Apps', number(apps.length)],
+    ['Apps', number(apps.filter((it) => !it.part_of).length)],
     ['Need attention', number(apps.filter(urgency).length)],
     ['Running instances', number(sum(apps, (it) => it.summary?.instances ?? 0))],
     ['Countries', distinct(apps.flatMap((it) => it.summary?.jurisdictions ?? [])).length],
@@ -56,12 +61,14 @@ function AppList({ apps }) {
 
 export function Apps() {
   const query = useQuery({ command: 'apps' }, 5000);
+  // A token reads one app, and can neither create another nor list deleted ones.
+  const isToken = Boolean(useQuery({ command: 'whoami' }, 30_000).data?.token);
   const actions = html`
     <${ActionButton} action=${uploadSite()} /><${ActionButton} action=${deployImage()} kind="primary" />`;
   return html`
-    <${Page} title="Apps" subtitle="Everything that you run in this mesh." actions=${actions}>
+    <${Page} title="Apps" subtitle="Everything that you run in this mesh." actions=${!isToken && actions}>
       <${Loaded} query=${query}>${(apps) => html`<${AppList} apps=${apps} />`}<//>
-      ${query.data && !query.error && html`<${DeletedApps} />`}
+      ${query.data && !query.error && !isToken && html`<${DeletedApps} />`}
       <${OutageControls} />
     <//>`;
 }

@@ -13,8 +13,9 @@ const GROUPS = {
   item: (line) => capital(line.item),
 };
 
-function breakdown({ lines, currency, total_micros: total }, group) {
-  const rows = [...Map.groupBy(lines, GROUPS[group])]
+function breakdown({ lines, subtotals, currency, total_micros: total }, group) {
+  // A subtotal includes the app's tiers.
+  const rows = [...Map.groupBy((group === 'app' && subtotals) || lines, GROUPS[group])]
     .map(([name, members]) => ({ name, micros: sum(members, (it) => it.amount_micros) }))
     .sort((a, b) => b.micros - a.micros);
   const share = (row) => row.micros / (total || 1);
@@ -40,6 +41,9 @@ function summary(report, groups, budget) {
     ['Signed', money(report.signed_micros, report.currency), 'Confirmed by a quorum'],
     ['Estimated', money(report.estimated_micros, report.currency), 'Since the last statement'],
   ];
+  if (report.forecast_micros) {
+    stats.push(['Forecast', money(report.forecast_micros, report.currency), 'For the month, at the present use']);
+  }
   if (budget) {
     const { limit_micros, spent_micros, currency } = budget;
     stats.push(['Monthly budget', money(limit_micros, currency), `${money(spent_micros, currency)} spent`]);

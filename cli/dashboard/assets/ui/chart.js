@@ -1,14 +1,17 @@
 import { html, uPlot, useEffect, useRef, useState } from '../vendor/libraries.min.js';
-import { clock } from '../lib/format.js';
+import { clock, date } from '../lib/format.js';
 import { useShell, useSize } from '../lib/hooks.js';
+
+const DAY_MS = 86_400_000;
 
 function options({ series, format, element, onHover }) {
   // A canvas cannot use CSS variables, so the colours are read from the legend.
   const colours = [...element.parentNode.querySelectorAll('.key')].map((it) => getComputedStyle(it).backgroundColor);
   const style = getComputedStyle(element);
   const axis = { stroke: style.color, font: `11px ${style.fontFamily}`, ticks: { show: false } };
-  const minutes = [1, 2, 5, 10, 15, 30, 60, 120, 240, 360, 720].map((it) => it * 60_000);
-  const times = (_, ticks) => ticks.map((ms) => clock(ms).slice(0, 5));
+  const minutes = [1, 2, 5, 10, 15, 30, 60, 120, 240, 360, 720, 1440, 2880].map((it) => it * 60_000);
+  const label = (ms, step) => (step >= DAY_MS ? date(ms).replace(/ \d+$/, '') : clock(ms).slice(0, 5));
+  const times = (_plot, ticks, _axis, _space, step) => ticks.map((ms) => label(ms, step));
   const grid = { stroke: style.borderTopColor, width: 1 };
   const isolated = (plot, index) =>
     plot.data[index].flatMap((it, at, all) => (it !== null && (all[at - 1] ?? all[at + 1] ?? null) === null ? at : []));

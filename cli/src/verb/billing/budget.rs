@@ -4,6 +4,7 @@ use bocage_client::{
     authority::Owned,
     billing::{self, terms},
     failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
 };
 use bocage_protocol::{cell::billing::Amount, quantity, resources::Money};
@@ -29,10 +30,17 @@ impl Budget {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let change = (!self.amount.is_empty()).then(|| parse(&self.amount.join(" "))).transpose()?;
         let app = Owned::find(at, &self.app).await?;
+        let group = if change.is_some() { Group::of(&app).await? } else { Group::glance(&app).await };
+        let tiers: Vec<_> = group.iter().flat_map(|group| &group.tiers).map(|tier| &tier.app).collect();
         if let Some(budget) = change {
-            terms::amend(&app, |terms| terms.budget = budget).await?;
+            for part in [&app].into_iter().chain(tiers.iter().copied()) {
+                terms::amend(part, |terms| terms.budget = budget).await?;
+            }
         }
-        let standing = app.control.app_status(app.cell).await?.billing;
+        let mut standing = app.control.app_status(app.cell).await?.billing;
+        for tier in tiers {
+            billing::add_tier(&mut standing, &tier.control.app_status(tier.cell).await?.billing);
+        }
         let amounts = standing.budget.as_ref().and_then(|it| {
             let currency = it.currency.parse().ok()?;
             Some([it.limit_micros, it.spent_micros].map(|micros| Amount { micros, currency }))

@@ -10,7 +10,7 @@ use bocage_client::{
 };
 use clap::Args;
 
-use super::view::View;
+use super::{forecast::MainApps, view::View};
 use crate::say;
 
 #[derive(Debug, Args)]
@@ -28,6 +28,6 @@ impl Earnings {
         self.view.sign(&mut books).await?;
         at.say.step(format!("Earnings of {}:", say::printable(&node.operator)));
         let ledger = std::mem::take(&mut books.fetched);
-        self.view.show(&books, ledger, Some(parse_id(&node.operator_id)?))
+        self.view.show(&books, ledger, Some(parse_id(&node.operator_id)?), &MainApps::new())
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod view;
 pub(crate) mod bill;
+mod forecast;
 mod verify;
 pub(crate) mod budget;
 #[cfg(feature = "node")]
@@ -56,7 +57,7 @@ fn warn_of_unconfirmed(ledger: &Ledger) {
     for app in ledger.unconfirmed() {
         say::warning(format!(
             "statements of {app:?} are signed by voters that its tenant has not confirmed: compare their operators with \
-             `bocage status`. Each deploy with the tenant's key confirms the current voters"
+             `bocage status -v`. Each deploy with the tenant's key confirms the current voters"
         ));
     }
 }

@@ -26,6 +26,7 @@ use bocage_protocol::{
 use clap::Args;
 use serde_json::json;
 
+use super::forecast::{self, MainApps};
 use crate::say::{self, Format};
 
 #[derive(Debug, Args)]
@@ -78,6 +79,7 @@ impl View {
         books: &Books,
         mut ledger: Ledger,
         operator: Option<OperatorId>,
+        mains: &MainApps,
     ) -> Result<ExitCode, Failure> {
         let say = books.control.say;
         ledger.retain(|it| self.includes(it.month()));
@@ -101,10 +103,13 @@ impl View {
         let period = self.period.0.map_or_else(|| "all months".to_owned(), String::from);
         let mut passed_on = operator.map(|it| Report::passed_on(&ledger, &open, it)).transpose()?.unwrap_or_default();
         passed_on.retain(|it| self.currency.is_none() || it.currency == self.currency);
+        let is_running_month = self.period.0 == Some(Month::of(wall()));
+        let subtotals = forecast::subtotals(&report, if is_running_month { &open } else { &[] }, mains);
         match say.format {
             Format::Table => {
                 let mut text = table(&report, &period, operator.is_some());
                 text.extend(margin_line(&report, ledger.statements().chain(&open), operator));
+                text.extend(operator.is_none().then(|| forecast::text(&report, &subtotals)));
                 text.extend(passed_on.iter().filter_map(passed_on_table));
                 say::to_stdout(&text);
             }
@@ -115,6 +120,9 @@ impl View {
                 value["margin_micros"] = json!(report.margin_micros());
                 if operator.is_some() {
                     value["passed_on"] = json!(passed_on);
+                } else {
+                    (value["forecast_micros"], value["subtotals"]) =
+                        (json!(forecast::total(&subtotals)), json!(subtotals));
                 }
                 say::json(&value);
             }

@@ -11,13 +11,16 @@ use bocage_client::{
     billing::terms::of_login,
     ceiling,
     control::Control,
-    failure::Failure,
+    failure::{Exit, Failure},
+    group::Group,
     invocation::Invocation,
     old_nodes::{self, check_requirements},
+    project::existing::Existing,
     review::Review,
     status::survives,
+    tenant::Tenant,
 };
-use bocage_protocol::{cell::billing::Amount, placement::Policy};
+use bocage_protocol::{cell::billing::Amount, manifest::Manifest, placement::Policy};
 use clap::Args;
 
 use self::outline::Outline;
@@ -44,52 +47,95 @@ impl Plan {
         let mut project = self.what.read(self.name.as_deref())?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
-        let Review { existing, group, .. } = Review::of(&control, &tenant, &mut project).await?;
+        let Review { existing, group, unset_secrets, .. } = Review::of(&control, &tenant, &mut project).await?;
         check_requirements(&control, &project.manifest().policy).await?;
-        let (manifest, outline) =
+        let (manifest, mut outline) =
             Box::pin(self.outline(&control, &tenant, project, existing.as_ref(), group.as_ref())).await?;
-        let (app, policy) = (&manifest.app, &manifest.policy);
-        let (plan, distances) = distances::plan(&control, tenant.id(), &manifest)
-            .await
-            .map_err(|it| mention_placement(old_nodes::mention_old_nodes(it, policy), existing.is_some()))?;
-        let ceiling = ceiling::for_deploy(&control, policy, existing.as_ref()).await?;
-        let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing.as_ref()?, policy, &plan));
-        let price_ceiling =
-            ceiling.and_then(|it| Some(Amount::monthly(it, plan.currency.as_ref()?.parse().ok()?).to_string()));
+        let obstacle = outline.obstacle.take().or_else(|| lacking_secrets(&manifest.app, &unset_secrets));
         if let Some(existing) = &existing {
-            old_nodes::warn_of_old_nodes(&existing.full.status, policy);
+            old_nodes::warn_of_old_nodes(&existing.full.status, &manifest.policy);
             super::contract::warn(&existing.full);
-            at.say.step(format!(
-                "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
-            ));
         }
-        if !outline.is_complete {
-            at.say.step("The price excludes the storage of images and site files, which were not read.");
+        let keeps_its_room =
+            existing.as_ref().is_some_and(|app| keeps_its_room(app, group.as_ref(), &manifest, &outline));
+        match Box::pin(place(&control, &tenant, &manifest, existing.as_ref(), &outline)).await {
+            Ok((placed, cost, total)) => {
+                let planned = Planned { placed: Some(placed), outline, warnings: say::recorded_warnings() };
+                at.say.result(&planned, |it| shown(it, &cost, total));
+            }
+            Err(failure) if failure.code() == Code::Unplaceable && keeps_its_room => {
+                at.say.step(format!(
+                    "{} keeps its nodes. The mesh has no room for a second copy, so this shows no placement or price.",
+                    manifest.app
+                ));
+                at.say.result(&Planned { placed: None, outline, warnings: say::recorded_warnings() }, |it| {
+                    it.outline.text()
+                });
+            }
+            Err(failure) => return Err(mention_placement(failure, existing.is_some())),
         }
-        let quote = quote(&control, policy, &plan, ceiling).await;
-        let margin_basis_points = match existing.as_ref().filter(|it| it.full.status.billing.billing_hoster.is_some()) {
-            Some(app) => app.full.contract.clauses.margin_basis_points,
-            None => of_login(&tenant, &control).await?.map_or(0, |it| it.clauses().margin_basis_points),
-        };
-        let parts = tiers::plan(&control, tenant.id(), outline.split.as_ref(), margin_basis_points).await?;
-        let total = tiers::total(quote, &parts, margin_basis_points);
-        let [month_min_micros, month_max_micros] = [0, 1].map(|bound| total.map(|it| it[bound].micros));
-        at.say.result(
-            &Planned {
-                plan,
-                distances,
-                month_min_micros,
-                month_max_micros,
-                margin_basis_points,
-                price_ceiling,
-                outline,
-                parts,
-                warnings: say::recorded_warnings(),
-            },
-            |it| shown(it, &cost(policy, &it.plan, quote, margin_basis_points)) + &tiers::text(&it.parts, total),
-        );
-        Ok(())
+        obstacle.map_or(Ok(()), |it| Err(Failure { what: format!("a deploy would fail: {}", it.what), ..it }))
     }
+}
+
+/// The plan for a new app, with its cost in words and that of the whole group.
+async fn place(
+    control: &Control,
+    tenant: &Tenant,
+    manifest: &Manifest,
+    existing: Option<&Existing>,
+    outline: &Outline,
+) -> Result<(Placed, String, Option<[Amount; 2]>), Failure> {
+    let (app, policy) = (&manifest.app, &manifest.policy);
+    let (plan, distances) =
+        distances::plan(control, tenant.id(), manifest).await.map_err(|it| old_nodes::mention_old_nodes(it, policy))?;
+    let ceiling = ceiling::for_deploy(control, policy, existing).await?;
+    let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing?, policy, &plan));
+    let price_ceiling =
+        ceiling.and_then(|it| Some(Amount::monthly(it, plan.currency.as_ref()?.parse().ok()?).to_string()));
+    let quote = quote(control, policy, &plan, ceiling).await;
+    let margin_basis_points = match existing.filter(|it| it.full.status.billing.billing_hoster.is_some()) {
+        Some(app) => app.full.contract.clauses.margin_basis_points,
+        None => of_login(tenant, control).await?.map_or(0, |it| it.clauses().margin_basis_points),
+    };
+    let parts = tiers::plan(control, tenant.id(), outline.split.as_ref(), margin_basis_points).await?;
+    if existing.is_some() {
+        control.say.step(format!(
+            "{app} is already deployed and keeps its placement (see `bocage status {app}`). Plan for a new app:"
+        ));
+    }
+    if !outline.is_complete {
+        control.say.step("The price excludes the storage of images and site files, which were not read.");
+    }
+    let (total, cost) =
+        (tiers::total(quote, &parts, margin_basis_points), cost(policy, &plan, quote, margin_basis_points));
+    let [month_min_micros, month_max_micros] = [0, 1].map(|bound| total.map(|it| it[bound].micros));
+    let placed =
+        Placed { plan, distances, month_min_micros, month_max_micros, margin_basis_points, price_ceiling, parts };
+    Ok((placed, cost, total))
+}
+
+/// Whether no part of a deployed app asks for more memory or instances, for other volumes, or for other nodes.
+fn keeps_its_room(existing: &Existing, group: Option<&Group>, manifest: &Manifest, outline: &Outline) -> bool {
+    let fits = |old: &Policy, new: &Policy| {
+        let new = new.clone().keeping_volumes_of(old);
+        new.instance.memory_bytes <= old.instance.memory_bytes
+            && new.scale.min <= old.scale.min
+            && (&new.home, new.voters, &new.requires, &new.volumes)
+                == (&old.home, old.voters, &old.requires, &old.volumes)
+    };
+    let mut tiers = outline.split.iter().flat_map(|split| split.tiers().iter().map(|part| split.piece(part).manifest));
+    existing.release.as_ref().is_some_and(|old| fits(&old.policy, &manifest.policy))
+        && tiers.all(|new| {
+            group.and_then(|group| group.tier(&new.app)).is_some_and(|old| fits(&old.release().policy, &new.policy))
+        })
+}
+
+fn lacking_secrets(app: &str, names: &[String]) -> Option<Failure> {
+    let first = names.first()?;
+    let what = format!("{app} lacks the {} {}", if names.len() == 1 { "secret" } else { "secrets" }, names.join(", "));
+    let next = format!("give it a value in the compose file, or once the app exists: bocage secrets set {app} {first}");
+    Some(Failure::new(Exit::Usage, "secret-missing", what).next(next))
 }
 
 /// A booked mesh has no room for a second copy of an app, which a deploy of that app does not need.
@@ -102,6 +148,16 @@ fn mention_placement(failure: Failure, is_deployed: bool) -> Failure {
 
 #[derive(serde::Serialize)]
 struct Planned {
+    /// `None` for a deployed app on a mesh without room for a second copy.
+    #[serde(flatten)]
+    placed: Option<Placed>,
+    #[serde(flatten)]
+    outline: Outline,
+    warnings: Vec<String>,
+}
+
+#[derive(serde::Serialize)]
+struct Placed {
     #[serde(flatten)]
     plan: Shown,
     #[serde(flatten)]
@@ -111,11 +167,8 @@ struct Planned {
     /// Included in the two amounts above, and in no other.
     margin_basis_points: u32,
     price_ceiling: Option<String>,
-    #[serde(flatten)]
-    outline: Outline,
     /// The further apps of a group. Only the monthly amounts above include them.
     parts: Vec<tiers::Tier>,
-    warnings: Vec<String>,
 }
 
 /// A month at `min` and at `max`. Each further instance counts at the highest price among the nodes that could run one.
@@ -179,7 +232,8 @@ fn places(plan: &Shown) -> String {
     )
 }
 
-fn shown(Planned { plan, distances, price_ceiling, outline, .. }: &Planned, cost: &str) -> String {
+fn shown(Planned { placed, outline, .. }: &Planned, cost: &str, total: Option<[Amount; 2]>) -> String {
+    let Some(Placed { plan, distances, price_ceiling, parts, .. }) = placed else { return outline.text() };
     let mut text = places(plan);
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
     let _ = writeln!(text, "costs {cost}");
@@ -193,5 +247,5 @@ fn shown(Planned { plan, distances, price_ceiling, outline, .. }: &Planned, cost
         let rows = plan.rejected.iter().map(|rejected| [say::short(&rejected.node_id), rejected.why.clone()]);
         text.push_str(&say::table(["NODE", "REASON"], rows));
     }
-    text
+    text + &tiers::text(parts, total)
 }

@@ -4,12 +4,17 @@ use std::{collections::BTreeMap, fmt::Write as _, path::Path};
 
 use bocage_api::rollout::Contents;
 use bocage_client::{
-    buckets::attach,
-    control::Control,
+    buckets::{attach, storage::Account},
+    control::{Control, hosts},
     difference::{self, Difference},
     failure::Failure,
     group::Group,
-    project::{Project, existing::Existing, split::Split},
+    project::{
+        Project,
+        existing::Existing,
+        restarts::{Circumstances, Restarts, Side, predict},
+        split::Split,
+    },
     regroup::arrange::arrange,
     secrets,
     tenant::Tenant,
@@ -35,6 +40,11 @@ pub(super) struct Outline {
     paths: Vec<Mounted>,
     /// Null for a new app.
     changes: Option<Vec<Difference>>,
+    /// Of a deployed container app. In a group, of the main app.
+    restarts: Option<Restarts>,
+    /// Why a deploy would fail.
+    #[serde(skip)]
+    pub(super) obstacle: Option<Failure>,
     #[serde(skip)]
     pub(super) split: Option<Split>,
 }
@@ -70,7 +80,7 @@ impl Plan {
         let (mut manifest, (warnings, mut contents)) = (project.manifest().clone(), project.preview());
         let (bucket, given, mut workload) = (project.bucket.take(), project.secrets(), None);
         let (notes, generated) = (project.notes(), project.to_generate(existing));
-        let mut split = project.split()?;
+        let (mut split, file_secrets, mut obstacle) = (project.split()?, project.file_secrets(existing), None);
         if self.no_pull && project.images().next().is_some() {
             say::warning("the images were not pulled, so a deploy may give further warnings");
         } else if !self.build && project.images().any(|it| matches!(it, bocage_image::Source::Build(_))) {
@@ -85,7 +95,7 @@ impl Plan {
                     split = it.split.map(|it| *it);
                     (workload, manifest, contents) = (Some(it.content.workload()), it.manifest, it.contents);
                 }
-                Err(failure) => say::warning(format!("a deploy would fail now: {}", failure.what)),
+                Err(failure) => obstacle = Some(failure),
             }
         }
         if workload.is_none() {
@@ -94,6 +104,7 @@ impl Plan {
                 control.say.step(note);
             }
         }
+        let mut own_contents = contents.clone();
         if let Some(split) = &mut split {
             arrange(control, tenant, split, existing, group).await?;
             split.services_into(&mut contents);
@@ -101,10 +112,13 @@ impl Plan {
             manifest = main.manifest.clone();
             if workload.is_some() {
                 let main = split.pack(main, bocage_blob::Owner(tenant.id().0))?;
-                (workload, manifest) = (Some(main.content.workload()), main.manifest);
+                (workload, manifest, own_contents) = (Some(main.content.workload()), main.manifest, main.contents);
             }
         }
         bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
+        if let Some(bucket) = bucket.filter(|_| tenant.delegation.is_none()) {
+            obstacle = obstacle.or(attach::find(Account { control, tenant }, &bucket, &manifest).await.err());
+        }
         let mut outline = Outline::of(&manifest.policy, &contents, workload.is_some());
         outline.addresses = bocage_client::addresses::planned(&Network::of(&manifest.env));
         if let Some(existing @ Existing { release: Some(old), .. }) = existing {
@@ -116,11 +130,22 @@ impl Plan {
                 changes.extend(difference::of_contents(old, &contents));
             }
             changes.extend(of_tiers(group, split.as_ref()));
-            changes.extend(of_secrets(control, tenant, existing, &given).await?);
-            changes.extend(generated.keys().map(|name| Difference::hidden(format!("secrets.{name}"), true)));
+            let mut secrets = of_secrets(control, tenant, existing, &given).await?;
+            secrets.extend(generated.into_keys().map(|name| (name, true)));
+            changes.extend(secrets.iter().map(|(name, is_new)| Difference::hidden(format!("secrets.{name}"), *is_new)));
+            if outline.is_complete && !changes.is_empty() && own_contents.containers.is_some() {
+                let circumstances = Circumstances {
+                    changed_secrets: &secrets.into_keys().collect::<Vec<_>>(),
+                    file_secrets: &file_secrets,
+                    has_volumes: old.policy.has_volumes(),
+                    spare_memory_bytes: None,
+                };
+                let new = Side { contents: &own_contents, env: &manifest.env };
+                outline.restarts = restarts(control, existing, &old.env, new, circumstances).await;
+            }
             outline.changes = Some(changes);
         }
-        Ok((manifest, Outline { split, ..outline }))
+        Ok((manifest, Outline { obstacle, split, ..outline }))
     }
 }
 
@@ -131,18 +156,34 @@ fn of_tiers(group: Option<&Group>, split: Option<&Split>) -> Vec<Difference> {
     difference::of_tiers(old.collect(), new.collect())
 }
 
+/// `None` if the app does not run, or its node is older than 0.4.0 and restarts everything.
+async fn restarts(
+    control: &Control,
+    existing: &Existing,
+    old_env: &[(String, String)],
+    new: Side<'_>,
+    circumstances: Circumstances<'_>,
+) -> Option<Restarts> {
+    let node = hosts::of_container(control, existing.cell, None).await.ok()?;
+    let spare_memory_bytes = Some(control.probe(&format!("{node}/spare-memory")).await?);
+    // Those of `existing` include the tiers'.
+    let contents: Contents = control.probe(&format!("/v1/cells/{}/contents", existing.cell)).await?;
+    predict(Side { contents: &contents, env: old_env }, new, &Circumstances { spare_memory_bytes, ..circumstances })
+}
+
+/// Those that would change, and whether each is new.
 async fn of_secrets(
     control: &Control,
     tenant: &Tenant,
     existing: &Existing,
     given: &BTreeMap<String, Vec<u8>>,
-) -> Result<Vec<Difference>, Failure> {
+) -> Result<BTreeMap<String, bool>, Failure> {
     if given.is_empty() {
-        return Ok(Vec::new());
+        return Ok(BTreeMap::new());
     }
     let old = secrets::current(control, tenant, existing.cell, &existing.full.status.app).await?;
     let changed = given.iter().filter(|(name, value)| old.get(*name) != Some(value));
-    Ok(changed.map(|(name, _)| Difference::hidden(format!("secrets.{name}"), !old.contains_key(name))).collect())
+    Ok(changed.map(|(name, _)| (name.clone(), !old.contains_key(name))).collect())
 }
 
 impl Outline {
@@ -169,6 +210,8 @@ impl Outline {
             scratch_bytes: app.map(|it| it.scratch_bytes),
             paths: services().flat_map(|service| paths(service, policy)).collect(),
             changes: None,
+            restarts: None,
+            obstacle: None,
             split: None,
         }
     }
@@ -207,6 +250,7 @@ impl Outline {
             let scope = if self.is_complete { "" } else { ", apart from its content and services" };
             let _ = writeln!(text, "\n{} to the running release{scope}", say::counted(changes.len(), "change"));
             text.extend(changes.iter().map(|change| format!("  {change}\n")));
+            text.extend(self.restarts.iter().map(Restarts::text));
         }
         text
     }

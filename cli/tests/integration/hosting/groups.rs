@@ -18,7 +18,7 @@ use crate::common::{
 };
 
 /// The page `/` is the web version, and the store's version when the web service started.
-const SHOP: &str = "name: shop
+pub(super) const SHOP: &str = "name: shop
 services:
   store:
     image: $IMAGE
@@ -45,6 +45,29 @@ fn shop() -> Demo {
     mesh
 }
 
+/// A Django app with its database. `scaling` is one more line for its web service.
+pub(super) fn django(scaling: &str) -> String {
+    format!(
+        "name: shop
+services:
+  db: {{image: '{}', volumes: ['data:/data']}}
+  web:
+    image: {}
+    command: python3 -m gunicorn --preload --threads 16 --bind :8000 orders:application
+    volumes: ['./orders.py:/orders.py:ro']
+    environment: [BOCAGE_HOST, SECRET_KEY]
+    ports: [8000]
+    depends_on: [db]
+    {scaling}
+volumes: {{data: {{}}}}
+x-bocage:
+  secrets: {{SECRET_KEY: generate}}
+  release_command: python3 /orders.py",
+        image("postgres"),
+        image("django")
+    )
+}
+
 fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
     list.as_array().into_iter().flatten().filter_map(|it| it[field].as_str()).collect()
 }
@@ -62,7 +85,7 @@ fn an_app_keeps_its_data_and_url_when_it_gets_replicas_and_when_it_loses_them() 
     mesh.sh("bocage exec shop -s store -- sh -c 'echo kept > /data/kept'");
     let before = mesh.sh(identity);
 
-    mesh.sh("bocage configure shop-web --allow-from shop");
+    mesh.sh("bocage configure shop-web --allow-from shop; bocage budget shop 20 EUR");
     let plan = mesh.ask("plan");
     assert_eq!(plan["parts"][0]["scale_min"], 2);
     assert!(plan["warnings"].to_string().contains("allows shop, but not its new part"), "{plan}");
@@ -70,7 +93,9 @@ fn an_app_keeps_its_data_and_url_when_it_gets_replicas_and_when_it_loses_them() 
     assert_eq!(mesh.sh(identity), before);
     assert_eq!(mesh.sh("bocage exec shop -- sh -c 'wget -qO- $BOCAGE_URL'"), "1 1\n");
     assert_eq!(texts(&mesh.ask("ls"), "part_of"), ["shop"]);
-    assert_eq!(mesh.ask("status shop")["parts"][0]["secrets"], serde_json::json!(["SHARED"]));
+    let tier = &mesh.ask("status shop")["parts"][0];
+    assert_eq!(tier["secrets"], serde_json::json!(["SHARED"]));
+    assert_eq!(tier["billing"]["budget"]["limit_micros"], 20_000_000);
     mesh.indices().for_each(|node| mesh.await_page(node, &host, "/", "1 1"));
 
     assert_eq!(mesh.live("REPLICAS=1 bocage deploy"), host);
@@ -89,7 +114,7 @@ fn a_failed_or_interrupted_deploy_leads_back_to_the_old_release() {
     mesh.tries("STORE=3 BEFORE=false bocage deploy").failed(7, &["shop-web", "All of shop is back on release 2"]);
     assert_eq!(store_version(&mesh), "1");
     let releases = mesh.ask("releases shop");
-    assert_eq!(texts(&releases[1]["changes"], "setting"), ["content of shop-web"]);
+    assert_eq!(texts(&releases[1]["changes"], "setting"), ["content", "content of shop-web"]);
     assert_eq!(releases[2]["reverted"], true);
     assert!(mesh.tries("bocage rollback shop").err.contains("rolled back already"));
     mesh.await_page(0, &host, "/", "2 1");
@@ -103,6 +128,27 @@ fn a_failed_or_interrupted_deploy_leads_back_to_the_old_release() {
 
     mesh.sh("bocage rollback shop --to 1");
     mesh.await_page(0, &host, "/", "1 1");
+}
+
+#[test]
+fn a_tier_serves_while_its_database_is_down() {
+    let (image, mesh) = (image("busybox"), Demo::isolated(4));
+    // The store is not healthy again until the test has ended.
+    let hanging = "test ! -e /data/hang || sleep 999; echo store is up";
+    mesh.has("compose.yaml", SHOP.replace("$IMAGE", &image).replace("echo store is up", hanging));
+    let host = mesh.live("bocage deploy");
+    mesh.await_three_copies("shop");
+    mesh.sh("bocage exec shop -s store -- sh -c 'touch /data/hang; sync'");
+    let database = mesh.host_of("shop");
+    let others: Vec<_> = mesh.indices().filter(|node| *node != database).collect();
+    for node in &others {
+        mesh.await_page(*node, &host, "/", "1 1");
+    }
+
+    mesh.burn(database);
+    for node in others {
+        mesh.await_page(node, &host, "/", "1 1");
+    }
 }
 
 #[test]
@@ -140,6 +186,12 @@ fn commands_treat_a_group_as_one_app() {
     let logs = mesh.sh("bocage logs shop");
     assert!(logs.contains("store is up") && logs.contains("web is up"), "{logs}");
     mesh.await_output("bocage bill shop", "shop-web");
+    assert_eq!(texts(&mesh.ask("bill")["subtotals"], "app"), ["shop"]);
+    mesh.ask("budget shop 20EUR");
+    assert_eq!(mesh.ask("budget shop-web")["budget"]["limit_micros"], 20_000_000);
+    let viewer = mesh.sh("bocage tokens create shop --name ada --role viewer");
+    let seen = mesh.sh(&format!("BOCAGE_TOKEN={} bocage ls -o json; bocage tokens revoke shop ada >&2", viewer.trim()));
+    assert_eq!(serde_json::from_str::<Value>(&seen).unwrap(), mesh.ask("ls"));
     for command in ["rm shop-web --yes", "rollback shop-web", "deploy --name shop-web"] {
         mesh.attempt(command).failed(4, &["part of shop"]);
     }
@@ -172,26 +224,38 @@ fn commands_treat_a_group_as_one_app() {
 
 #[test]
 #[ignore = "slow: .ci/full hosting"]
+fn an_export_holds_the_whole_group_and_its_copy_calls_only_itself() {
+    let mesh = shop();
+    let production = mesh.live("bocage deploy");
+    mesh.sh("bocage configure shop --env A=b; bocage export shop shop.bocage");
+    let import = Process(mesh.shell("exec bocage import shop.bocage --name staging").spawn().unwrap());
+    mesh.await_output("bocage ls", "staging-web");
+    drop(import);
+    let staging = mesh.live("bocage import shop.bocage --name staging");
+    mesh.await_page(0, &staging, "/", "1 1");
+    mesh.await_output("bocage status staging", "staging is healthy");
+
+    let identity = |app| mesh.sh(&format!("bocage exec {app} -- sh -c 'echo $SHARED $A, $PRIVATE'"));
+    assert_eq!(identity("staging"), identity("shop"));
+    assert!(mesh.sh("bocage exec staging -- sh -c 'echo $BOCAGE_URL'").contains(&staging));
+    mesh.sh("bocage exec staging -s store -- sh -c 'echo copy > /data/version'");
+    assert_eq!(mesh.sh("bocage exec staging -- wget -qO- db/version"), "copy\n");
+    assert_eq!(store_version(&mesh), "1");
+
+    // A copy of the copy has the first names in its files.
+    mesh.sh("bocage rm staging --yes");
+    within(PATIENCE, "only shop is left", || texts(&mesh.ask("ls"), "app").len() == 2);
+    let third = mesh.live("bocage undelete staging --name third");
+    mesh.sh("WEB=2 bocage deploy --name third");
+    mesh.await_page(0, &third, "/", "2 1");
+    mesh.await_page(0, &production, "/", "1 1");
+    assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop", "shop-web", "third", "third-web"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
 fn django_grows_to_three_operators_and_no_commit_is_lost_with_the_databases_node() {
-    let compose = format!(
-        "name: shop
-services:
-  db: {{image: '{}', volumes: ['data:/data']}}
-  web:
-    image: {}
-    command: python3 -m gunicorn --preload --threads 16 --bind :8000 orders:application
-    volumes: ['./orders.py:/orders.py:ro']
-    environment: [BOCAGE_HOST, SECRET_KEY]
-    ports: [8000]
-    depends_on: [db]
-    x-bocage: {{scale: {{max: 3, target_concurrency: 2, cooldown: 10m}}}}
-volumes: {{data: {{}}}}
-x-bocage:
-  secrets: {{SECRET_KEY: generate}}
-  release_command: python3 /orders.py",
-        image("postgres"),
-        image("django")
-    );
+    let compose = django("x-bocage: {scale: {max: 3, target_concurrency: 2, cooldown: 10m}}");
     let mesh = &Demo::isolated(4);
     mesh.has("compose.yaml", compose);
     let host = &mesh.live("cp $ROOT/cli/tests/images/orders.py .; bocage deploy");

@@ -15,6 +15,7 @@ mod fire;
 mod groups;
 mod health;
 mod heavy;
+mod metrics;
 mod own_url;
 mod private_network;
 mod relays;
@@ -32,6 +33,7 @@ mod sandbox;
 mod sites;
 mod soak;
 mod tls;
+mod updates;
 mod volume_faults;
 mod volumes;
 

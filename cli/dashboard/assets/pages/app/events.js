@@ -9,9 +9,10 @@ const LEVELS = { warning: 'warn', error: 'bad' };
 const GOOD_NEWS = ['deployed', 'rolled_back', 'failover', 'repaired', 'node_returned', 'recovered'];
 
 const entry = (event) => html`
-  <li key=${event.id}>
+  <li key=${`${event.part ?? ''}/${event.id}`}>
     <i class="key ${LEVELS[event.level] ?? (GOOD_NEWS.includes(event.kind) ? 'good' : 'idle')}" />
-    ${event.message}<small><time datetime=${event.time}>${time(event.time_ms)}</time></small>
+    ${event.part ? `${event.part}: ` : ''}${event.message}
+    <small><time datetime=${event.time}>${time(event.time_ms)}</time></small>
   </li>`;
 
 function Timeline({ app, select }) {

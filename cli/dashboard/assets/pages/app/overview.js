@@ -26,7 +26,7 @@ const LEGEND = { good: 'Serves', info: 'Holds a copy', idle: 'Unused', bad: 'Dow
 const WHY = ['Why here', (it) => muted(capital(it.why)), 'wide'];
 const INSTANCES = [
   ['Operator', place, 'narrow'],
-  ['Instance', (it) => `#${it.number}${it.release ? `, release ${it.release}` : ''}`, 'narrow'],
+  ['Instance', (it) => `${it.part}#${it.number}${it.release ? `, release ${it.release}` : ''}`, 'narrow'],
   ['State', (it) => html`${stateBadge(it.state)}<small>${it.reason}</small>`],
   WHY,
 ];
@@ -94,17 +94,21 @@ export function Overview({ status }) {
     WHY,
   ];
   const none = html`<${Empty} icon="power" title="No instances" text="Use Scale to start a stopped app." />`;
+  const parts = [status, ...(status.parts ?? [])];
+  const ofPart = (part) => (instance) => ({ ...instance, part: parts.length > 1 ? part.app : '' });
+  const instances = parts.flatMap((part) => part.instances.map(ofPart(part)));
+  const ofAll = (field) => parts.flatMap((part) => part[field]);
   return html`
     <${Verdict} status=${status} />
     <div class="split">
-      <${PlacementMap} instances=${status.instances} replicas=${cell.replicas} />
+      <${PlacementMap} instances=${instances} replicas=${cell.replicas} />
       <${RecentEvents} app=${status.app} />
     </div>
     <${Traffic} app=${status.app} />
-    <${Card} title="Instances"><${Table} columns=${INSTANCES} rows=${status.instances} empty=${none} /><//>
-    ${optional('Services', SERVICES, status.services)}
+    <${Card} title="Instances"><${Table} columns=${INSTANCES} rows=${instances} empty=${none} /><//>
+    ${optional('Services', SERVICES, ofAll('services'))}
     <${Card} title="Copies of its data" hint=${survives(cell, status.failover)}>
       <${Table} columns=${replicas} rows=${cell.replicas} />
     <//>
-    ${optional('Scheduled jobs', JOBS, status.cron)}`;
+    ${optional('Scheduled jobs', JOBS, ofAll('cron'))}`;
 }
