@@ -33,8 +33,13 @@ pub struct ServiceUse {
     pub cpu_micros: u64,
     /// The most that was seen.
     pub memory_bytes: u64,
-    /// Outside volumes.
+    /// Outside volumes, like `read_bytes`.
     pub written_bytes: u64,
+    pub read_bytes: u64,
+    /// Counted by the app whose route leads to the service.
+    pub requests: u64,
+    /// Those with a 5xx response, or none.
+    pub errors: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +63,9 @@ impl Sample {
             own.cpu_micros = own.cpu_micros.saturating_add(theirs.cpu_micros);
             own.memory_bytes = own.memory_bytes.max(theirs.memory_bytes);
             own.written_bytes = own.written_bytes.saturating_add(theirs.written_bytes);
+            own.read_bytes = own.read_bytes.saturating_add(theirs.read_bytes);
+            own.requests = own.requests.saturating_add(theirs.requests);
+            own.errors = own.errors.saturating_add(theirs.errors);
         }
         if let Some(theirs) = other.volumes {
             self.volumes.get_or_insert_default().extend(theirs);

@@ -129,6 +129,9 @@ pub struct PodReport {
     /// The same by service.
     #[serde(default)]
     pub written_bytes_by_service: std::collections::BTreeMap<String, u64>,
+    /// What each has read from block devices, which leaves out the page cache.
+    #[serde(default)]
+    pub read_bytes_by_service: std::collections::BTreeMap<String, u64>,
     /// The services that have made way for an update.
     #[serde(default)]
     pub displaced: std::collections::BTreeSet<String>,

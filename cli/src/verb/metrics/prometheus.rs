@@ -57,6 +57,9 @@ impl Families {
                 ("bocage_service_cpu_cores", used.cpu_millis as f64 / 1e3),
                 ("bocage_service_memory_bytes", used.memory_bytes as f64),
                 ("bocage_service_written_bytes_per_second", used.written_bytes_per_second as f64),
+                ("bocage_service_read_bytes_per_second", used.read_bytes_per_second as f64),
+                ("bocage_service_requests_per_second", used.requests as f64 / point.seconds as f64),
+                ("bocage_service_errors_per_second", used.errors as f64 / point.seconds as f64),
             ] {
                 self.add(name, &[("app", app), ("service", service)], value, time_ms);
             }

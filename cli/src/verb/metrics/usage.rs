@@ -38,8 +38,12 @@ pub(super) struct Service {
     pub(super) cpu_millis: u64,
     /// The sum of its instances' peaks.
     pub(super) memory_bytes: u64,
-    /// Outside volumes.
+    /// Outside volumes, like the reads.
     pub(super) written_bytes_per_second: u64,
+    pub(super) read_bytes_per_second: u64,
+    /// From visitors, in the whole interval.
+    pub(super) requests: u64,
+    pub(super) errors: u64,
 }
 
 impl Usage {
@@ -84,10 +88,13 @@ impl Usage {
                 format!("{peak_cpu}m at {}", say::time(peak_at)),
                 say::in_bytes(peak(|used| used.memory_bytes).0),
                 format!("{}/s", say::in_bytes(peak(|used| used.written_bytes_per_second).0)),
+                format!("{}/s", say::in_bytes(peak(|used| used.read_bytes_per_second).0)),
+                points.iter().map(|(_, used)| used.requests).sum::<u64>().to_string(),
+                points.iter().map(|(_, used)| used.errors).sum::<u64>().to_string(),
             ]
         };
-        let table =
-            say::table(["SERVICE", "CPU", "PEAK CPU", "PEAK MEMORY", "PEAK WRITES"], by_service.into_iter().map(row));
+        let columns = ["SERVICE", "CPU", "PEAK CPU", "PEAK MEMORY", "PEAK WRITES", "PEAK READS", "REQUESTS", "ERRORS"];
+        let table = say::table(columns, by_service.into_iter().map(row));
         let commits = self.points.iter().filter_map(|point| Some((point.commit_ms?, point.time_ms)));
         let slowest = commits.max_by(|one, other| one.0.total_cmp(&other.0));
         let volumes = slowest
@@ -108,6 +115,9 @@ impl Point {
                 sum.memory_bytes = sum.memory_bytes.saturating_add(used.memory_bytes);
                 sum.written_bytes_per_second =
                     sum.written_bytes_per_second.saturating_add(used.written_bytes / seconds);
+                sum.read_bytes_per_second = sum.read_bytes_per_second.saturating_add(used.read_bytes / seconds);
+                sum.requests = sum.requests.saturating_add(used.requests);
+                sum.errors = sum.errors.saturating_add(used.errors);
             }
             if let Some(requests) = &sample.requests {
                 point.requests.merge(requests);

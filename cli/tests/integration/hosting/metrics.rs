@@ -46,6 +46,11 @@ fn a_projects_metrics_outlive_its_node_and_prometheus_reads_them_with_a_viewers_
     let before = mesh.ask("metrics shop");
     assert!((REQUESTS..2 * REQUESTS).contains(&before["total"]["requests"].as_u64().unwrap()), "{before}");
     assert!(minutes(&before)[0]["volume_written_bytes_per_second"].is_u64(), "{before}");
+    let requests = |service: &str| -> u64 {
+        let points = before["usage"]["points"].as_array().unwrap().iter();
+        points.filter_map(|it| it["services"][service]["requests"].as_u64()).sum()
+    };
+    assert!(requests("web") > REQUESTS / 2 && requests("store") == 0, "{before}");
     assert_eq!(before["points"][0]["measured"], false, "the app did not exist yet");
 
     let database = mesh.host_of("shop");

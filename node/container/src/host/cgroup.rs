@@ -113,9 +113,9 @@ impl Cgroups {
         Usage { memory_bytes: memory.saturating_sub(value("memory.stat", "inactive_file ")), cpu_micros }
     }
 
-    pub(crate) fn written_bytes(&self, name: &str) -> u64 {
+    pub(crate) fn disk_io(&self, name: &str) -> DiskIo {
         let file = if self.is_v1() { "blkio.throttle.io_service_bytes" } else { "io.stat" };
-        self.parents.iter().map(|parent| most_written(&read(parent.join(name).join(file)))).max().unwrap_or(0)
+        DiskIo::of(&self.parents.iter().map(|parent| read(parent.join(name).join(file))).collect::<String>())
     }
 
     pub(crate) fn oom_kills(&self, name: &str) -> u64 {
@@ -150,13 +150,24 @@ pub(crate) fn cpu_shares(millis: u64) -> u64 {
     millis.saturating_mul(10).clamp(2, 262_144)
 }
 
-/// The largest figure of any device, because a write counts both on a loop device and on the disk below it.
-fn most_written(statistics: &str) -> u64 {
-    let of_device = |line: &str| {
-        let (_, rest) = line.split_once(" wbytes=").or_else(|| line.split_once(" Write "))?;
-        rest.split(' ').next()?.parse().ok()
-    };
-    statistics.lines().filter_map(of_device).max().unwrap_or(0)
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DiskIo {
+    pub(crate) read_bytes: u64,
+    pub(crate) written_bytes: u64,
+}
+
+impl DiskIo {
+    /// The largest figure of any device, because a request counts both on a loop device and on the disk below it.
+    fn of(statistics: &str) -> Self {
+        let most = |unified: &str, v1: &str| {
+            let of_device = |line: &str| {
+                let (_, rest) = line.split_once(unified).or_else(|| line.split_once(v1))?;
+                rest.split(' ').next()?.parse().ok()
+            };
+            statistics.lines().filter_map(of_device).max().unwrap_or(0)
+        };
+        Self { read_bytes: most(" rbytes=", " Read "), written_bytes: most(" wbytes=", " Write ") }
+    }
 }
 
 fn is_unified() -> bool {

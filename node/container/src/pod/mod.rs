@@ -179,9 +179,12 @@ impl Pod {
         let out_of_memory = services.iter().filter_map(|it| Some((it.name.clone(), it.out_of_memory?))).collect();
         let unhealthy = services.iter().filter_map(|it| Some((it.name.clone(), it.unhealthy.clone()?))).collect();
         let displaced = services.iter().filter(|it| it.displacement.is_some()).map(|it| it.name.clone()).collect();
-        let written = |index| Some(sandbox.as_ref()?.plan.cgroups.written_bytes(&sandbox.as_ref()?.plan.cgroup(index)));
-        let written = services.iter().enumerate().filter_map(|(index, it)| Some((it.name.clone(), written(index)?)));
-        let written_bytes_by_service: BTreeMap<_, _> = written.collect();
+        let disk_io = |index| Some(sandbox.as_ref()?.plan.cgroups.disk_io(&sandbox.as_ref()?.plan.cgroup(index)));
+        let disk_io: Vec<_> =
+            services.iter().enumerate().filter_map(|(index, it)| Some((it.name.clone(), disk_io(index)?))).collect();
+        let read_bytes_by_service = disk_io.iter().map(|(name, io)| (name.clone(), io.read_bytes)).collect();
+        let written_bytes_by_service: BTreeMap<_, _> =
+            disk_io.into_iter().map(|(name, io)| (name, io.written_bytes)).collect();
         let services = services.into_iter().enumerate().map(service).collect();
         PodReport {
             status: PodStatus { pod: self.name.clone(), label: self.label.clone(), ready, services },
@@ -189,6 +192,7 @@ impl Pod {
             unhealthy,
             written_bytes: written_bytes_by_service.values().sum(),
             written_bytes_by_service,
+            read_bytes_by_service,
             displaced,
             is_stopping: self.stop.is_cancelled(),
             may_recover: self.may_recover(),

@@ -132,7 +132,7 @@ mod tests {
     const CELL: CellId = CellId([1; 32]);
 
     fn sample(node: &str, time_ms: u64) -> Sample {
-        let used = ServiceUse { cpu_micros: 10, memory_bytes: time_ms / MINUTE_MS % 60, written_bytes: 0 };
+        let used = ServiceUse { cpu_micros: 10, memory_bytes: time_ms / MINUTE_MS % 60, ..ServiceUse::default() };
         Sample { time_ms, node: node.into(), minutes: 1, services: [("web".into(), used)].into(), ..Sample::default() }
     }
 
@@ -150,7 +150,7 @@ mod tests {
         let week = read(folder, CELL, end_ms, SAMPLES_KEPT);
         let (of_a, of_b): (Vec<_>, Vec<_>) = week.iter().partition(|sum| sum.node == "a");
         assert_eq!((of_a.len(), of_b.len()), (7 * 24, 1));
-        let hour = ServiceUse { cpu_micros: 60, memory_bytes: 50, written_bytes: 0 };
+        let hour = ServiceUse { cpu_micros: 60, memory_bytes: 50, ..ServiceUse::default() };
         assert!(of_a.iter().all(|sum| sum.minutes == 6 && sum.services["web"] == hour));
 
         sweep(folder, &BTreeSet::new());

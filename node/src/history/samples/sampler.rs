@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -39,7 +40,13 @@ impl Sampler {
     /// Returns the samples of a minute that has ended.
     pub(super) async fn look(&mut self, workloads: &Workloads, now: Timestamp) -> Vec<(CellId, Sample)> {
         let known = self.cells();
-        self.count_services(&serving_pods(workloads));
+        let pods = serving_pods(workloads);
+        self.count_services(&pods);
+        for (cell, pod) in
+            pods.iter().filter_map(|(instance, _)| Some((instance.cell, find_pod(workloads, *instance)?)))
+        {
+            self.count_requests(cell, &pod);
+        }
         // Until an app runs here, its volumes count what this node writes as a replica.
         let arrived = &self.cells() - &known;
         if !arrived.is_empty() {
@@ -72,18 +79,31 @@ impl Sampler {
         let before = std::mem::take(&mut self.services);
         for (instance, report) in pods {
             for service in &report.status.services {
-                let written_bytes = report.written_bytes_by_service.get(&service.name).copied().unwrap_or(0);
-                let now =
-                    ServiceUse { cpu_micros: service.cpu_micros, memory_bytes: service.memory_bytes, written_bytes };
+                let now = ServiceUse {
+                    cpu_micros: service.cpu_micros,
+                    memory_bytes: service.memory_bytes,
+                    written_bytes: report.written_bytes_by_service.get(&service.name).copied().unwrap_or(0),
+                    read_bytes: report.read_bytes_by_service.get(&service.name).copied().unwrap_or(0),
+                    ..ServiceUse::default()
+                };
                 let key = (*instance, service.name.clone());
                 // What it used before the first look belongs to no known minute.
                 let last = before.get(&key).unwrap_or(&now);
                 let sum = self.open.entry(instance.cell).or_default().services.entry(service.name.clone()).or_default();
                 sum.cpu_micros += increase(last.cpu_micros, now.cpu_micros);
                 sum.written_bytes += increase(last.written_bytes, now.written_bytes);
+                sum.read_bytes += increase(last.read_bytes, now.read_bytes);
                 sum.memory_bytes = sum.memory_bytes.max(now.memory_bytes);
                 self.services.insert(key, now);
             }
+        }
+    }
+
+    fn count_requests(&mut self, cell: CellId, pod: &Pod) {
+        for (service, requests, errors) in pod.exposure.take_counts().filter(|(_, requests, _)| *requests > 0) {
+            let sum = self.open.entry(cell).or_default().services.entry(service.clone()).or_default();
+            sum.requests += requests;
+            sum.errors += errors;
         }
     }
 
@@ -115,10 +135,13 @@ fn serving_pods(workloads: &Workloads) -> Vec<(InstanceId, PodReport)> {
     let reports: Vec<_> = runner.census.borrow().pods.iter().flat_map(BTreeMap::values).cloned().collect();
     let serving = |report: PodReport| {
         let instance = Label::of(&report.status)?.instance();
-        let pod = workloads.instances.find::<Pod>(instance).now_or_never()??;
-        (pod.name == report.status.pod).then_some((instance, report))
+        (find_pod(workloads, instance)?.name == report.status.pod).then_some((instance, report))
     };
     reports.into_iter().filter_map(serving).collect()
+}
+
+fn find_pod(workloads: &Workloads, instance: InstanceId) -> Option<Arc<Pod>> {
+    workloads.instances.find::<Pod>(instance).now_or_never()?
 }
 
 /// An older volume service counts no commits.
@@ -149,7 +172,7 @@ mod tests {
             let report = serde_json::json!({ "pod": "a", "label": "", "ready": true, "services": [service] });
             sampler.count_services(&[(instance, serde_json::from_value(report).unwrap())]);
         }
-        let expected = ServiceUse { cpu_micros: 250, memory_bytes: 9, written_bytes: 0 };
+        let expected = ServiceUse { cpu_micros: 250, memory_bytes: 9, ..ServiceUse::default() };
         assert_eq!(sampler.open[&instance.cell].services["web"], expected);
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
     sync::{Arc, Mutex, Weak},
     time::Duration,
 };
@@ -40,9 +41,17 @@ pub(crate) struct Exposure {
     routes: Vec<Route>,
     ingress: Option<Target>,
     upstreams: BTreeMap<Target, Upstream>,
+    counters: BTreeMap<Target, Counters>,
     /// Of the last release that this pod satisfied.
     tcp: Mutex<Vec<TcpPort>>,
     dialler: Arc<Dialler>,
+}
+
+/// Since they were last taken.
+#[derive(Default)]
+struct Counters {
+    requests: AtomicU64,
+    errors: AtomicU64,
 }
 
 struct Dialler {
@@ -75,19 +84,27 @@ impl Exposure {
             }
             upstreams.insert(target, upstream);
         }
-        Arc::new(Self { zone, routes, ingress, upstreams, tcp: tcp.into(), dialler })
+        let counters = upstreams.keys().map(|target| (target.clone(), Counters::default())).collect();
+        Arc::new(Self { zone, routes, ingress, upstreams, counters, tcp: tcp.into(), dialler })
     }
 
     pub(super) fn serve(&self, mut request: Request<Body>) -> Served<'_> {
         let refusal = match routes::apply(&self.routes, &self.zone, &mut request) {
             Ok(route) => match route.map(target_of).as_ref().or(self.ingress.as_ref()) {
-                Some(target) => return self.upstreams[target].serving(request),
+                Some(target) => return self.counters[target].counting(self.upstreams[target].serving(request)),
                 None if self.routes.is_empty() => Refusal::definite(Code::NotFound, "this app has no public port"),
                 None => Refusal::definite(Code::NotFound, "this app has no route for that hostname and path"),
             },
             Err(refusal) => refusal,
         };
         Box::pin(async move { Ok(problem(&refusal)) })
+    }
+
+    /// The requests and errors of each service since the last call.
+    pub(crate) fn take_counts(&self) -> impl Iterator<Item = (&String, u64, u64)> {
+        self.counters.iter().filter_map(|((to, _), Counters { requests, errors })| {
+            Some((to.service.as_ref()?, requests.swap(0, Relaxed), errors.swap(0, Relaxed)))
+        })
     }
 
     pub(super) fn tcp(&self) -> Vec<TcpPort> {
@@ -208,6 +225,17 @@ impl Dialler {
             async move { dialler.note(&to, dialler.direct.connect(to.service.as_deref(), to.port).await) }.boxed()
         };
         Upstream::over(connect, http2, !is_link)
+    }
+}
+
+impl Counters {
+    fn counting<'a>(&'a self, served: Served<'a>) -> Served<'a> {
+        Box::pin(served.inspect(|result| {
+            self.requests.fetch_add(1, Relaxed);
+            if result.as_ref().ok().is_none_or(|response| response.status().is_server_error()) {
+                self.errors.fetch_add(1, Relaxed);
+            }
+        }))
     }
 }
 
