@@ -32,6 +32,7 @@ pub mod plan;
 pub mod copies;
 pub mod backups;
 pub mod operations;
+pub mod group_operations;
 pub mod contracts;
 pub mod rollout;
 pub mod changes;

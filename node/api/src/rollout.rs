@@ -43,6 +43,10 @@ pub struct FullStatus {
     /// Null unless a restore, undelete or import is open, and for an app with a voter before 0.4.0.
     #[serde(default)]
     pub operation: Option<crate::operations::OperationStatus>,
+    /// The current or last change to the group whose main app this is. Null for an app with a voter before 0.4.0.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub group_operation: Option<crate::group_operations::GroupOperationStatus>,
     #[serde(default)]
     pub contract: crate::contracts::AppContract,
     /// Null unless the app runs containers in one instance.
@@ -118,6 +122,7 @@ impl FullStatus {
             failover: view.failover(),
             backups: BackupStatus::of(view.app),
             operation: crate::operations::OperationStatus::of(view.app),
+            group_operation: crate::group_operations::GroupOperationStatus::of(view.app),
             restoring: Restoring::source_of(view.app).map(|it| it.to_string()),
         }
     }

@@ -3,6 +3,7 @@
 //! `control` executes the protocol's controllers for them, and [`Host`] is what the modules above share.
 
 mod control;
+mod errands;
 pub(crate) mod cron;
 mod samples;
 mod host;
@@ -124,9 +125,12 @@ impl Apps {
     }
 
     async fn submit(&self, app: &Description, action: HostAction) -> Result<Outcome, Refusal> {
-        let (cell, line) = (app.cell, app.line);
-        let command = Box::new(cell::Command::Report(Signed::seal(&self.keys, &HostReport { cell, line, action })));
-        let Reply::Applied(applied) = self.ask(Command::Submit { cell, command }).await? else {
+        self.send(&HostReport { cell: app.cell, line: app.line, action }).await
+    }
+
+    async fn send(&self, report: &HostReport) -> Result<Outcome, Refusal> {
+        let command = Box::new(cell::Command::Report(Signed::seal(&self.keys, report)));
+        let Reply::Applied(applied) = self.ask(Command::Submit { cell: report.cell, command }).await? else {
             return Err(unexpected());
         };
         match applied.outcome {

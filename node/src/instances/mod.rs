@@ -25,6 +25,7 @@ use std::{
 
 use bocage_edge::{Denylist, keeping};
 use bocage_protocol::{
+    app::internal::Conductor,
     app::{cron::Cron, data::DataReporter},
     id::InstanceId,
     io::Start,
@@ -107,6 +108,9 @@ impl Instances {
         tasks.spawn("health reports", self.clone(), |this| async move { observer::run(&this).await });
         tasks.spawn("data reports", parts, |(this, drivers)| async move {
             this.host.apps.control::<DataReporter>(Arc::new(observer::Copies(drivers))).await;
+        });
+        tasks.spawn("group operations", self.host.apps.clone(), |apps| async move {
+            apps.control::<Conductor>(Arc::new(apps.clone())).await;
         });
         tasks.spawn("links", self.host.clone(), |host| async move { host.keep_links().await });
         for driver in drivers.values() {

@@ -81,6 +81,9 @@ pub enum Bug {
     MissingRevert,
     /// A node loses its ledger of ports when it restarts.
     ForgottenPorts,
+    /// The undo of a group's change of secrets visits no part.
+    #[doc(hidden)]
+    HalfAppliedSecret,
 }
 
 impl<'a> View<'a> {

@@ -20,6 +20,7 @@ pub mod contract;
 pub mod subdomains;
 pub mod ports;
 mod operation;
+mod group_operation;
 mod pause;
 
 #[cfg(test)]
@@ -45,6 +46,7 @@ pub mod internal {
     }
     pub use crate::{
         backup::lag::{Lag, LagWatch},
+        group_operation::{Conductor, Errand, ErrandResult},
         operation::{Copier, CopyFacts},
         pause::{Exposure, Hindrance, Hosted, Pauser, Progress, exposure, hindrance},
     };

@@ -23,6 +23,11 @@ pub mod internal {
         pub use crate::cell::{pause::*, state::rules::RULES_OF_PAUSES};
     }
 
+    /// Changes to a main app and its tiers.
+    pub mod group_operation {
+        pub use crate::cell::group_operation::*;
+    }
+
     /// Restores, undeletes and imports.
     pub mod operation {
         pub use crate::cell::{operation::*, state::rules::RULES_OF_OPERATIONS};

@@ -3,6 +3,7 @@ use super::Node;
 use crate::{
     command::{ContradictedShown, DrainShown, KeysShown, NodeStatus, PeerShown, Reply},
     id::RequestId,
+    internal::group_operation::Part,
     time::Timestamp,
 };
 
@@ -49,12 +50,12 @@ impl Node {
         }
     }
 
-    /// Contents that retained releases name, and those of lines that have ended and are kept.
+    /// Contents that retained and staged releases name, and those of lines that have ended and are kept.
     pub(super) fn tell_needed(&mut self, request: RequestId) {
-        let descriptions = self.leases.descriptions(None).filter(|app| !app.is_erased());
-        let releases =
-            descriptions.flat_map(|app| app.releases.iter().map(|it| it.workload.stored()).collect::<Vec<_>>());
-        let needed = releases.flatten().chain(self.cells.kept_contents()).map(|(content, _)| content).collect();
+        let apps: Vec<_> = self.leases.descriptions(None).filter(|app| !app.is_erased()).collect();
+        let releases = apps.iter().flat_map(|app| &app.releases).filter_map(|release| release.workload.stored());
+        let staged = apps.iter().filter_map(|app| Part::of(app)).flat_map(|part| part.contents);
+        let needed = releases.chain(self.cells.kept_contents()).map(|(content, _)| content).chain(staged).collect();
         self.leases.forget_all_but(&needed);
         self.reply(request, Ok(Reply::Needed(needed)));
     }

@@ -15,6 +15,7 @@ mod objection;
 pub(crate) mod successor;
 pub(crate) mod waits;
 pub(crate) mod operation;
+pub(crate) mod group_operation;
 pub(crate) mod pause;
 mod scaling;
 mod authority;

@@ -198,7 +198,7 @@ pub enum Incident {
         #[n(0)]
         since: Timestamp,
     },
-    /// `kind` is `restore`, `undelete` or `import`.
+    /// `kind` is a noun, such as `restore` or `deploy`.
     #[n(63)]
     OperationFailed {
         #[n(0)]

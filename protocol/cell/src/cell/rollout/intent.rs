@@ -9,7 +9,7 @@ use bocage_membership::identity::{Keypair, Signed, Statement};
 use minicbor::{Decode, Encode};
 
 use super::Ceiling;
-use crate::cell::{TenantAction, TenantCommand};
+use crate::cell::{TenantAction, TenantCommand, group_operation::Staging};
 
 /// Field 5 of a signed [`TenantCommand`]. Cells below rules 24 skip it, so check the rules before relying on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -49,6 +49,10 @@ pub struct Intent {
     /// Of a release, from rules 30 on: the commit that it was deployed from. One of over 64 bytes is ignored.
     #[n(10)]
     pub commit: Option<String>,
+    /// From rules 30 on: the command belongs to a group's operation. A first release must also await its secrets.
+    #[n(11)]
+    #[doc(hidden)]
+    pub staging: Option<Staging>,
 }
 
 /// A `TenantCommand` with its intent.

@@ -7,7 +7,9 @@ use bocage_base::{
 };
 
 use super::{RULES_OF_PRIVATE_READS, State, no};
-use crate::cell::{Answer, Description, Hosting, Query, Secrets, deletion::Deletion, shards::Shards};
+use crate::cell::{
+    Answer, Description, Hosting, Query, Secrets, deletion::Deletion, group_operation::Part, shards::Shards,
+};
 
 impl State {
     pub(in crate::cell) fn is_readable_by(&self, node: NodeId) -> bool {
@@ -40,7 +42,7 @@ impl Description {
         // A job's path or command, or the webhook's URL, may contain a token.
         self.policy.cron.clear();
         self.policy.webhook = None;
-        let public = [Deletion::KEY, Shards::KEY, crate::network::PORTS_KEY].into_iter();
+        let public = [Deletion::KEY, Shards::KEY, Part::KEY, crate::network::PORTS_KEY].into_iter();
         let annotations = public.filter_map(|key| Some((key.to_owned(), self.annotation(key)?.clone()))).collect();
         let hosting = Hosting { annotations, ..Hosting::default() };
         // The key generation is reset too, so that an update based on these empty secrets is rejected as outdated.

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use bocage_base::{id::NodeId, refusal::Code, time::Timestamp};
 use bocage_membership::identity::{Genesis, Lineage, Signed};
 
-use super::{DOMAINS_MAX, Effects, RULES_OF_INTEGRITY, Refusal, State, no, release::is_host};
+use super::{
+    DOMAINS_MAX, Effects, RULES_OF_INTEGRITY, Refusal, State, no, release::is_host, rules::RULES_OF_OPERATIONS,
+};
 use crate::cell::{
     AppClaim, Authority, AuthorityAction, Delegation, HostReport, Outcome, ReleaseProof, TenantCommand, Token,
-    token::DELEGATION_BYTES_MAX,
+    group_operation::Request, token::DELEGATION_BYTES_MAX,
 };
 
 /// Unexpired deploy tokens of one app.
@@ -30,7 +32,11 @@ impl State {
         if command.tenant != self.tenant || (signed.key() != self.tenant_key && token.is_none()) {
             return Err(no(Code::Unauthorised, "the command is not signed by this app's tenant"));
         }
-        match token.filter(|it| signed.key() != self.tenant_key && !it.may_sign(&command.action)).map(|it| it.role) {
+        // Before rules 30, a group's request is a write that no token may sign.
+        let is_known = self.rules >= RULES_OF_OPERATIONS || Request::carried_by(&command.action).is_none();
+        let is_beyond =
+            |token: &Token| signed.key() != self.tenant_key && !(is_known && token.may_sign(&command.action));
+        match token.filter(is_beyond).map(|it| it.role) {
             Some(Some(role)) => Err(no(Code::Unauthorised, format!("the {role} role cannot make this change"))),
             Some(None) => Err(no(Code::Unauthorised, "a deploy token can only deploy and roll back")),
             None => Ok(()),

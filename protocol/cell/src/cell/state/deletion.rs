@@ -12,12 +12,16 @@ const CONFIRMATION_BYTES_MAX: usize = 128;
 
 impl State {
     pub(super) fn remove(&mut self, signed: &Signed<TenantCommand>) -> Result<Effects, Refusal> {
+        self.delete_and_maybe_erase(self.purges(signed)).map(|()| Effects::head(Outcome::Done))
+    }
+
+    pub(super) fn delete_and_maybe_erase(&mut self, purges: bool) -> Result<(), Refusal> {
         self.delete()?;
         // Part of a copy must not be what a later undelete brings back.
-        if self.purges(signed) || self.operation.as_deref().is_some_and(Operation::is_incomplete) {
+        if purges || self.operation.as_deref().is_some_and(Operation::is_incomplete) {
             self.erase();
         }
-        Ok(Effects::head(Outcome::Done))
+        Ok(())
     }
 
     pub(super) fn delete(&mut self) -> Result<(), Refusal> {
@@ -30,6 +34,8 @@ impl State {
         self.removed.get_or_insert(self.time);
         self.leases.end_all();
         self.abort_operation("the app was deleted");
+        self.give_up_group_operation("the app was deleted");
+        self.end_share();
         Ok(())
     }
 
@@ -68,6 +74,7 @@ impl State {
         self.deletion.get_or_insert_default().erased = Some(self.time);
         (self.keys, self.secrets, self.data_sessions) = (Keys::default(), Secrets::default(), Sessions::default());
         (self.responses, self.rollouts, self.operation) = (None, None, None);
+        (self.group_operation, self.share) = (None, None);
         (self.policy.cron, self.policy.webhook) = (Vec::new(), None);
         self.releases.erase_settings();
         self.erase_events();

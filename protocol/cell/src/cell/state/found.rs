@@ -112,6 +112,8 @@ impl State {
             shards: None,
             operation: None,
             pauses: None,
+            group_operation: None,
+            share: None,
             deletion: None,
             contract: None,
             guard: None,

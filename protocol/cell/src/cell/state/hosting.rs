@@ -10,7 +10,7 @@ use bocage_scheduling::placement::Policy;
 use super::{Effects, RULES_OF_AUTHORITY, RULES_OF_HOSTING, Refusal, State, leases, no};
 use crate::cell::{
     Annotation, Eviction, HostAction, HostReport, LeaseInfo, Member, Outcome, Placement, Release, Workload,
-    deletion::Deletion,
+    deletion::Deletion, group_operation::Visit,
 };
 
 /// Annotations of one app.
@@ -83,6 +83,12 @@ impl State {
         let by = NodeId(signed.key().0);
         if let HostAction::Billing(action) = &report.action {
             return self.bill(by, &report, action);
+        }
+        if let HostAction::Annotate { key, value, .. } = &report.action
+            && key == Visit::KEY
+            && self.rules >= super::rules::RULES_OF_OPERATIONS
+        {
+            return self.take_visit(index, by, &report, value);
         }
         let member = self.members().find(|member| member.node == by).map(|member| &member.operator_name);
         let operator = member.or(self.leases.on(by).map(|lease| &lease.operator_name));

@@ -28,6 +28,7 @@ mod index_rows;
 mod object_lock;
 mod deletion;
 mod operation;
+mod group_operation;
 mod pauses;
 mod volumes;
 mod data_reports;
@@ -228,6 +229,12 @@ pub struct State {
     /// `None` before rules 30, and until a node first asks to pause.
     #[n(40)]
     pauses: Option<Box<super::pause::Pauses>>,
+    /// `None` before rules 30, and until the app first coordinates a change of its group.
+    #[n(41)]
+    group_operation: Option<Box<super::group_operation::GroupOperation>>,
+    /// `None` before rules 30, and until a command is first staged.
+    #[n(42)]
+    share: Option<Box<group_operation::Share>>,
 }
 
 /// What applying an entry did.

@@ -118,19 +118,19 @@ impl Releases {
     }
 
     /// Drops the oldest beyond [`RELEASES_MAX`], other than `kept`.
-    pub(super) fn trim(&mut self, kept: Option<u64>) {
+    pub(super) fn trim(&mut self, kept: &[u64]) {
         while self.0.len() > RELEASES_MAX {
-            self.0.remove(usize::from(Some(self.0[0].info.number) == kept));
+            self.0.remove(self.0.iter().take_while(|old| kept.contains(&old.info.number)).count());
         }
     }
 
     /// Makes room by dropping releases that did not start, and the cell's reverts of them, other than `kept`.
     ///
     /// The newest two stay, because they tell what has just been undone.
-    pub(super) fn trim_failures(&mut self, kept: Option<u64>) {
+    pub(super) fn trim_failures(&mut self, kept: &[u64]) {
         while self.0.len() > RELEASES_MAX {
             let mut older = self.0[..self.0.len() - 2].iter();
-            let Some(place) = older.position(|old| old.is_from_failure() && Some(old.info.number) != kept) else {
+            let Some(place) = older.position(|old| old.is_from_failure() && !kept.contains(&old.info.number)) else {
                 return;
             };
             self.0.remove(place);

@@ -7,7 +7,8 @@ use bocage_scheduling::placement::Policy;
 use super::{Effects, RESPONSES_STORE, RULES_OF_INDEX_2, Refusal, State, no};
 use crate::{
     cell::{
-        AuthorityAction, Release, Secrets, TenantAction, TenantCommand, Token, TokenRole, Workload, rollout::Intent,
+        AuthorityAction, Release, Secrets, TenantAction, TenantCommand, Token, TokenRole, Workload,
+        group_operation::Request, rollout::Intent,
     },
     manifest::RESTORE_WINDOW_VARIABLE,
 };
@@ -27,6 +28,7 @@ impl Token {
             TenantAction::Rollback { .. } => deploys,
             TenantAction::Secrets(_) => self.is_at_least(TokenRole::Deployer),
             TenantAction::Scale { .. } => operates,
+            TenantAction::Write(_) if Request::carried_by(action).is_some() => deploys,
             TenantAction::Write(writes) => operates && writes.iter().all(|it| it.store() != RESPONSES_STORE),
             TenantAction::Authority(action) => {
                 operates && matches!(**action, AuthorityAction::AddDomain(_) | AuthorityAction::RemoveDomain(_))

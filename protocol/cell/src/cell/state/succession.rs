@@ -18,8 +18,10 @@ impl State {
         self.tenant_lineage = Some(lineage.clone());
         // A thief may have ordered a restore with the old key.
         self.abort_operation("the tenant's key changed");
+        self.give_up_group_operation("the tenant's key changed");
         let Some(authority) = &mut self.authority else {
-            return Ok(Effects { outcome: Outcome::Done, head_changed: self.operation.is_some() });
+            let head_changed = self.operation.is_some() || self.group_operation.is_some();
+            return Ok(Effects { outcome: Outcome::Done, head_changed });
         };
         // A thief may have created tokens with the old key.
         authority.delegates.clear();

@@ -36,17 +36,22 @@ impl State {
             let detail = "the command was signed more than a day before or after cell time: sign it again";
             return Err(no(Code::Expired, detail));
         }
-        let effects = self.perform(index, signed, command.action, receipts).unwrap_or_else(Effects::refused);
+        let before = self.revision();
+        let effects = self.perform(index, signed, command.action, Some(receipts)).unwrap_or_else(Effects::refused);
+        if self.revision() != before {
+            self.end_share();
+        }
         self.tenant_sessions.remember(command.op, Some(command.issued), effects.outcome.clone(), self.time);
         Ok(effects)
     }
 
-    fn perform(
+    /// `receipts` is `None` for a staged command that is now due. Its receipts were checked when it was staged.
+    pub(super) fn perform(
         &mut self,
         index: u64,
         signed: &Signed<TenantCommand>,
         mut action: TenantAction,
-        receipts: &[Signed<Receipt>],
+        receipts: Option<&[Signed<Receipt>]>,
     ) -> Result<Effects, Refusal> {
         if !(matches!(action, TenantAction::Remove) && self.purges(signed)) {
             self.not_removed()?;
@@ -61,9 +66,18 @@ impl State {
         if let Some(result) = self.take_order(index, &action) {
             return result;
         }
+        if let Some(result) = self.take_group_request(signed.key(), &action) {
+            return result;
+        }
         self.check_operation(&action)?;
         self.check_bucket(&action)?;
         self.check_spending(&action)?;
+        if let Some(receipts) = receipts {
+            if let Some(staging) = self.staging_of(signed) {
+                return self.stage_command(signed, action, receipts, staging);
+            }
+            self.check_share(signed.key(), &action)?;
+        }
         let is_rollback = matches!(action, TenantAction::Rollback { .. });
         let accepts_data = is_rollback || matches!(action, TenantAction::Release(_) | TenantAction::Scale { .. });
         let effects = match action {
@@ -108,10 +122,20 @@ impl State {
     /// Makes a release current. What it changes of placement is only recorded here; repair brings it about.
     fn release(
         &mut self,
-        mut release: Release,
+        release: Release,
         proof: Option<Box<ReleaseProof>>,
-        receipts: &[Signed<Receipt>],
+        receipts: Option<&[Signed<Receipt>]>,
     ) -> Result<Effects, Refusal> {
+        let release = self.checked_release(release, receipts)?;
+        Ok(self.make_current(release, proof, None))
+    }
+
+    /// The release as it would be in force.
+    pub(super) fn checked_release(
+        &self,
+        mut release: Release,
+        receipts: Option<&[Signed<Receipt>]>,
+    ) -> Result<Release, Refusal> {
         release.policy.converging = self.known_to_converge(release.policy.converging);
         release.policy.http.take_if(|_| self.rules < RULES_OF_HTTP);
         hosting::downgrade(&mut release.policy, self.rules);
@@ -126,10 +150,12 @@ impl State {
         self.hides_no_keys(&release)?;
         // Receipts also show that the voters have room for new or larger volumes.
         let grows = release.policy.has_volumes() && !self.policy.replica.covers(&release.policy.replica);
-        if grows || self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload {
+        if let Some(receipts) = receipts
+            && (grows || self.rules < RULES_OF_MOVES || release.workload != self.releases.current().release.workload)
+        {
             place::durable(&release.workload, &self.keepers(), receipts, self.rules >= RULES_OF_HOSTING)?;
         }
-        Ok(self.make_current(release, proof, None))
+        Ok(release)
     }
 
     /// Makes what an earlier release said current again: its workload, environment, domains and policy, its scale included.
@@ -169,10 +195,11 @@ impl State {
             self.leases.forget_failures();
         }
         let number = self.releases.push(release, proof, rolled_back_to, self.time);
+        let kept = self.kept_releases();
         if self.rules >= RULES_OF_WORKING_HISTORY {
-            self.releases.trim_failures(self.fallback_release());
+            self.releases.trim_failures(&kept);
         }
-        self.releases.trim(self.fallback_release());
+        self.releases.trim(&kept);
         Effects::head(Outcome::Released(number))
     }
 

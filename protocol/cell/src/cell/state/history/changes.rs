@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 use super::{History, State};
 use crate::cell::{
     Command, GrowthLimit, InstanceState, LeaseInfo, Repair,
+    group_operation::Visit,
     history::{Change, Location, Reason},
 };
 
@@ -122,7 +123,8 @@ impl History {
             Some(Command::Repair(repair)) => grounds(repair),
             _ => (Reason::Policy, None),
         };
-        self.compare_settings(state, matches!(command, Some(Command::Tenant { .. })));
+        let is_tenants = |command: &Command| matches!(command, Command::Tenant { .. }) || Visit::is_carried_by(command);
+        self.compare_settings(state, command.is_some_and(is_tenants));
         self.compare_moves(state);
         self.compare_members(state, reason, replaced);
         self.compare_leases(state, reason);

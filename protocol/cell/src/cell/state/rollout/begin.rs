@@ -53,6 +53,7 @@ impl State {
         rollout.is_first = true;
         if intent.awaits_secrets {
             rollout.phase = Phase::Staged;
+            self.stage_new_app(signed);
         }
         if let Some(source) = intent.awaits_data {
             self.stage_operation(source);
@@ -136,16 +137,20 @@ impl State {
 
     /// A bucket never reverts: its secrets are its access keys, and a revoked key must stay revoked.
     fn if_healthy(&self) -> Option<Box<Fallback>> {
-        let (rollout, scale) = (&self.rollouts.as_ref()?.current, self.unsuspended_policy().scale);
-        (rollout.phase == Phase::Healthy && !self.policy.is_bucket()).then(|| {
-            Box::new(Fallback {
-                revision: rollout.target,
-                secrets: self.secrets.clone(),
-                scale: (scale.min, scale.max),
-                ceiling: rollout.ceiling,
-                file_secrets: rollout.file_secrets.clone(),
-            })
-        })
+        let rollout = &self.rollouts.as_ref()?.current;
+        let is_healthy = rollout.phase == Phase::Healthy && !self.policy.is_bucket();
+        is_healthy.then(|| Box::new(Fallback { revision: rollout.target, ..self.present_settings() }))
+    }
+
+    pub(super) fn present_settings(&self) -> Fallback {
+        let scale = self.unsuspended_policy().scale;
+        Fallback {
+            revision: self.revision(),
+            secrets: self.secrets.clone(),
+            scale: (scale.min, scale.max),
+            ceiling: self.rollouts.as_ref().and_then(|rollouts| rollouts.current.ceiling),
+            file_secrets: self.file_secrets().to_vec(),
+        }
     }
 
     fn staged(&self, hash: ContentHash) -> Result<Secrets, Refusal> {

@@ -4,6 +4,7 @@
 
 mod begin;
 mod revert;
+mod savepoint;
 mod records;
 mod rate;
 
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 use bocage_base::resources::Currency;
 use minicbor::{Decode, Encode};
 
+pub(super) use self::savepoint::Savepoint;
 use super::{RULES_OF_ROLLOUTS, State};
 use crate::cell::{
     InstanceState, LeaseInfo, Secrets, Served,
@@ -76,7 +78,12 @@ impl State {
         self.follow_rate();
     }
 
-    /// The release that has to stay retained.
+    /// The releases that a revert or an undo would need.
+    pub(super) fn kept_releases(&self) -> Vec<u64> {
+        let savepoint = self.savepoint_of_share().map(|savepoint| savepoint.settings.revision.release);
+        self.fallback_release().into_iter().chain(savepoint).collect()
+    }
+
     pub(super) fn fallback_release(&self) -> Option<u64> {
         Some(self.rollouts.as_ref()?.fallback.as_ref()?.revision.release)
     }
@@ -89,8 +96,12 @@ impl State {
 
     /// The scale that the tenant has just set outlasts a revert.
     pub(super) fn keep_scale(&mut self) {
+        let scale = (self.policy.scale.min, self.policy.scale.max);
         if let Some(fallback) = self.rollouts.as_mut().and_then(|it| it.fallback.as_mut()) {
-            fallback.scale = (self.policy.scale.min, self.policy.scale.max);
+            fallback.scale = scale;
+        }
+        if let Some(savepoint) = self.savepoint_of_share_mut() {
+            savepoint.settings.scale = scale;
         }
     }
 
@@ -98,7 +109,7 @@ impl State {
         self.rollouts.as_ref().map_or(&[], |it| &it.current.file_secrets)
     }
 
-    fn revision(&self) -> Revision {
+    pub(super) fn revision(&self) -> Revision {
         Revision::new(self.releases.current().info.number, self.secrets.key_generation)
     }
 

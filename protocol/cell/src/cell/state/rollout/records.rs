@@ -19,6 +19,7 @@ use crate::cell::{
     state::{Effects, RULES_OF_CONTRACTS, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
 use crate::cell::{
+    group_operation::{GroupOperation, Part, Report as GroupReport},
     operation::{Operation, Report},
     pause::Pauses,
     state::rules::{RULES_OF_OPERATIONS, RULES_OF_PAUSES},
@@ -49,6 +50,9 @@ impl State {
             (Appointment::KEY, _) if self.keeps_shards() => self.appoint(new.by, &read(&new.value)?)?,
             (Report::KEY, _) if self.rules >= RULES_OF_OPERATIONS => {
                 self.take_operation_report(new.by, read(&new.value)?)?;
+            }
+            (GroupReport::KEY, _) if self.rules >= RULES_OF_OPERATIONS => {
+                self.take_group_report(new.by, read(&new.value)?)?;
             }
             (Pauses::KEY, _) if self.rules >= RULES_OF_PAUSES => self.take_pause_request(new.by, read(&new.value)?)?,
             (_, None) => return self.annotate(key, expected, new),
@@ -122,11 +126,17 @@ impl State {
             // Under earlier rules, any member could write this key.
             hosting.annotations.remove(Shards::KEY);
         }
-        if let Some(operation) = &self.operation {
-            hosting.annotations.insert(Operation::KEY.into(), annotation(codec::encode(operation)));
-        } else if self.rules >= RULES_OF_OPERATIONS {
-            // Any member can write this key.
-            hosting.annotations.remove(Operation::KEY);
+        for (key, value) in [
+            (Operation::KEY, self.operation.as_ref().map(codec::encode)),
+            (GroupOperation::KEY, self.group_operation.as_ref().map(codec::encode)),
+            (Part::KEY, self.published_part().as_ref().map(codec::encode)),
+        ] {
+            if let Some(value) = value {
+                hosting.annotations.insert(key.into(), annotation(value));
+            } else if self.rules >= RULES_OF_OPERATIONS {
+                // Any member can write these keys.
+                hosting.annotations.remove(key);
+            }
         }
         if let Some(pauses) = &self.pauses {
             hosting.annotations.insert(Pauses::KEY.into(), annotation(codec::encode(pauses)));

@@ -19,8 +19,14 @@ impl State {
         let release = &self.releases.numbered(fallback.revision.release)?.release;
         // A change of placement or domains alone cannot be what fails, and must hold even while the app is down.
         let is_to_blame = !starts_alike(release, &self.releases.current().release) || !self.has_secrets_of(fallback);
+        Some((fallback, is_to_blame.then(|| self.restorable(fallback))??))
+    }
+
+    /// Its release as it would be in force. `None` if that is gone, or no member could open its secrets.
+    pub(super) fn restorable(&self, fallback: &Fallback) -> Option<Release> {
+        let release = &self.releases.numbered(fallback.revision.release)?.release;
         let opens = self.has_secrets_of(fallback) || self.members().any(|it| fallback.secrets.open_to(it.node));
-        if !is_to_blame || !opens || self.hides_no_keys(release).is_err() {
+        if !opens || self.hides_no_keys(release).is_err() {
             return None;
         }
         let mut release = release.clone();
@@ -33,7 +39,7 @@ impl State {
             }
         }
         self.keep_retention(&mut release.policy);
-        Some((fallback, self.keeping_volumes(release).ok()?))
+        self.keeping_volumes(release).ok()
     }
 
     pub(super) fn fail_rollout(&mut self, error: String) {
@@ -50,7 +56,7 @@ impl State {
     }
 
     /// Both numbers keep rising, so that no report about the failed revision is taken for one about the restored one.
-    fn revert(&mut self, fallback: Fallback, release: Release, error: String) {
+    pub(super) fn revert(&mut self, fallback: Fallback, release: Release, error: String) {
         let (failed, restored, changed_secrets) = (self.revision(), fallback.revision, !self.has_secrets_of(&fallback));
         if changed_secrets {
             self.secrets = Secrets { key_generation: failed.secrets.saturating_add(1), ..fallback.secrets };
