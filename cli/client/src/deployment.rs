@@ -11,6 +11,7 @@ use bocage_api::{
 use bocage_protocol::{
     cell::{TenantAction, TokenRole, rollout::Intent},
     id::CellId,
+    placement::Policy,
 };
 use serde::{Deserialize, Serialize};
 
@@ -108,7 +109,7 @@ async fn release_to(
     if let Some(rollout) = &rollout {
         intent.secrets = secrets::stage(control, tenant, cell, &there.app, package, !rollout.can_revert).await?;
     }
-    let (previous, (was_min, was_max)) = (status::newest_served(&status), (status.scale_min, status.scale_max));
+    let previous = status::newest_served(&status);
     let action = TenantAction::Release(Box::new(package.release()));
     // Without an intent the nodes wait for the secrets to follow.
     let command =
@@ -118,15 +119,20 @@ async fn release_to(
     if rollout.is_none() {
         secrets::merge(control, tenant, cell, &there.app, package).await?;
     }
-    let (min, max) = (package.manifest.policy.scale.min, package.manifest.policy.scale.max);
-    if (was_min, was_max) != (min, max) && tenant.role() == Some(TokenRole::Deployer) {
-        say::warning(format!("a deployer cannot scale, so the app keeps {was_min} to {was_max} instances"));
-    } else if (was_min, was_max) != (min, max) {
-        say.step(format!("the manifest sets {min} to {max} instances (previously {was_min} to {was_max})"));
-    }
+    tell_of_scale(control, tenant, &status, &package.manifest.policy);
     crate::status::tell_of_a_move(control, cell).await;
     let host = there.hosts.into_iter().next().unwrap_or_default();
     Ok(Released { deployed: Deployed { app: there.app, cell: there.cell, release: applied.number, host }, previous })
+}
+
+pub(crate) fn tell_of_scale(control: &Control, tenant: &Tenant, before: &AppStatus, new: &Policy) {
+    let (was_min, was_max) = (before.scale_min, before.scale_max);
+    let (min, max) = (new.scale.min, new.scale.max);
+    if (was_min, was_max) != (min, max) && tenant.role() == Some(TokenRole::Deployer) {
+        say::warning(format!("a deployer cannot scale, so the app keeps {was_min} to {was_max} instances"));
+    } else if (was_min, was_max) != (min, max) {
+        control.say.step(format!("the manifest sets {min} to {max} instances (previously {was_min} to {was_max})"));
+    }
 }
 
 /// Says where the votes went, and why. The app stands whether or not a node can say so now.

@@ -91,9 +91,10 @@ impl Configure {
             }
             Group::reject_tier(&owned, "configure").await?;
             bocage_client::away::warning(&self.app, &new.policy).inspect(|it| say::warning(it));
-            let number = match Group::of(&owned).await?.filter(Group::is_split) {
+            let number = match Group::settled(&owned).await?.filter(Group::is_split) {
                 Some(group) => {
-                    Box::pin(group.amend(change, async |app, old, new| self.release(app, old, new).await)).await?
+                    let prepare = async |app: &Owned, old, new: &Release| Ok(self.prepare(app, old, new).await?.0);
+                    Box::pin(group.amend(change, prepare, !self.no_wait)).await?
                 }
                 None => Box::pin(self.release(&owned, old, new)).await?,
             };
@@ -178,7 +179,8 @@ impl Configure {
         Ok(section("env", env)?.env)
     }
 
-    async fn release(&self, owned: &Owned, old: Release, new: Release) -> Result<u64, Failure> {
+    /// Whatever can fail without a change fails here.
+    async fn prepare(&self, owned: &Owned, old: Release, new: &Release) -> Result<(Intent, FullStatus), Failure> {
         let &Owned { ref tenant, ref control, cell } = owned;
         if new.policy != old.policy && !self.force {
             control.plan(&new.policy).await.map_err(|failure| match failure.code() {
@@ -189,14 +191,19 @@ impl Configure {
             })?;
         }
         let existing = Existing { cell, full: control.full_status(cell).await?, release: Some(old), contents: None };
-        let FullStatus { status: before, rollout, .. } = &existing.full;
-        for (name, _) in new.env.iter().filter(|(name, _)| before.secrets.contains(name)) {
+        for (name, _) in new.env.iter().filter(|(name, _)| existing.full.status.secrets.contains(name)) {
             say::warning(format!("{name} is also a secret. To change that: bocage secrets set {} {name}", self.app));
         }
         let mut intent = Intent::default();
         if tenant.delegation.is_none() || tenant.role() == Some(bocage_protocol::cell::TokenRole::Operator) {
             intent.ceiling = ceiling::for_deploy(control, &new.policy, Some(&existing)).await?;
         }
+        Ok((intent, existing.full))
+    }
+
+    async fn release(&self, owned: &Owned, old: Release, new: Release) -> Result<u64, Failure> {
+        let &Owned { ref tenant, ref control, cell } = owned;
+        let (intent, FullStatus { status: before, rollout, .. }) = self.prepare(owned, old, &new).await?;
         let action = TenantAction::Release(Box::new(new));
         let command = if rollout.is_some() {
             tenant.change(Some(cell), action, intent)
@@ -208,7 +215,7 @@ impl Configure {
         if !self.no_wait
             && let Err(failure) = deployment::until_running(control, cell, number).await
         {
-            return Err(rollback::undo(control, tenant, cell, number, status::newest_served(before), failure).await);
+            return Err(rollback::undo(control, tenant, cell, number, status::newest_served(&before), failure).await);
         }
         Ok(number)
     }

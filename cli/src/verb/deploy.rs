@@ -18,7 +18,7 @@ use bocage_client::{
     invocation::Invocation,
     old_nodes::{check_old_nodes, mention_old_nodes},
     project::{What, generated},
-    regroup::deploy::Deployment,
+    regroup::{deploy::Deployment, operation},
     review::{self, Review},
     services,
     target::Target,
@@ -65,6 +65,7 @@ impl Deploy {
         project.check_exposure()?;
         let tenant = at.tenant_at_first_use()?;
         let control = at.control(&tenant)?;
+        Box::pin(operation::settle_named(&control, &tenant, &project.manifest().app)).await?;
         let review = Review::of(&control, &tenant, &mut project).await?;
         if !self.yes {
             review.confirm(&project, self.strict)?;
@@ -90,21 +91,22 @@ impl Deploy {
             package.secrets.clear();
         }
         let group = review.group.as_ref();
-        let released = if group.is_some() || package.split.is_some() {
-            if self.no_wait {
-                at.say.step("services with replicas start in order, so this waits despite --no-wait");
-            }
-            let (control, tenant, file_secrets) = (&control, &tenant, intent.file_secrets);
-            let deployment =
-                Deployment { control, tenant, existing, group, whole: &package, file_secrets, commit: intent.commit };
-            Box::pin(deployment.run()).await.map(|deployed| Released { deployed, previous: None })
+        let is_group = group.is_some() || package.split.is_some();
+        let (manifest, is_public) = (package.manifest.clone(), package.is_public);
+        let generated_names = package.generated.keys().cloned().collect::<Vec<_>>().join(", ");
+        let lacks_ingress = package.contents.containers.as_ref().is_some_and(|it| it.ingress.is_none());
+        let released = if is_group {
+            let (control, tenant, waits) = (&control, &tenant, !self.no_wait);
+            let Intent { file_secrets, commit, .. } = intent;
+            let deployment = Deployment { control, tenant, existing, group, file_secrets, commit, waits };
+            Box::pin(deployment.run(package)).await.map(|deployed| Released { deployed, previous: None })
         } else {
             if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
                 intent.ceiling = ceiling::for_deploy(&control, &package.manifest.policy, existing).await?;
             }
             release(&control, &tenant, &package, intent).await
         };
-        let Released { deployed, previous } = released.map_err(|it| mention_old_nodes(it, &package.manifest.policy))?;
+        let Released { deployed, previous } = released.map_err(|it| mention_old_nodes(it, &manifest.policy))?;
         let cell = deployed.cell.parse().expect("release gave a cell's id");
         if let Some(folder) = folder {
             review::remember_folder(cell, &folder);
@@ -112,10 +114,11 @@ impl Deploy {
         if tenant.delegation.is_none() {
             endpoints::refresh(&control).await;
         }
-        check_old_nodes(&control, cell, &package.manifest.policy).await?;
+        check_old_nodes(&control, cell, &manifest.policy).await?;
         let started =
             if self.no_wait { Ok(None) } else { until_running(&control, cell, deployed.release).await.map(Some) };
-        if let Some(bucket) = bucket.filter(|_| tenant.delegation.is_none())
+        // A group's new key is only staged until its nodes have taken their steps.
+        if let Some(bucket) = bucket.filter(|_| tenant.delegation.is_none() && !(is_group && self.no_wait))
             && let Err(failure) = Box::pin(attach::revoke_unused(account, &bucket.name, &deployed.app, cell)).await
         {
             say::warning(format!("cannot revoke unused keys of bucket {}: {}", bucket.name, failure.what));
@@ -130,13 +133,12 @@ impl Deploy {
             }
             Ok(None) => {}
         }
-        if !package.generated.is_empty() {
-            let names = package.generated.keys().cloned().collect::<Vec<_>>().join(", ");
-            at.say.step(format!("generated {names}. To read one: bocage secrets get {} NAME", deployed.app));
+        if !generated_names.is_empty() {
+            at.say.step(format!("generated {generated_names}. To read one: bocage secrets get {} NAME", deployed.app));
         }
         let edge = edge_of(&control).await?;
         let mut live = live(&deployed, &edge);
-        if package.manifest.policy.scale.max == 0 {
+        if manifest.policy.scale.max == 0 {
             say::warning(format!("{0} stays stopped. Start it: bocage scale {0} --min 1 --max 1", live.app));
         } else if !self.no_wait {
             // A public endpoint says nothing about whether its plain edge is reachable.
@@ -145,20 +147,20 @@ impl Deploy {
             }
             at.say.step(say::green(&format!("{} is live, release {}", live.app, live.release)));
         }
-        let wait = if self.no_wait || !package.is_public { Duration::ZERO } else { addresses::FIRST_CERTIFICATE_MAX };
+        let wait = if self.no_wait || !is_public { Duration::ZERO } else { addresses::FIRST_CERTIFICATE_MAX };
         live.url = addresses::https_url(&control, cell, wait).await.unwrap_or(live.url);
         let addresses = bocage_client::addresses::announce(&control, cell, !self.no_wait).await;
-        if package.contents.containers.as_ref().is_some_and(|it| it.ingress.is_none()) {
+        if lacks_ingress {
             live.url = bocage_client::addresses::in_place_of(&addresses, &live.host).unwrap_or(live.url);
         }
         if let Some(entry) = self.what.catalog_entry()? {
             at.say.step(entry.login(&live.app));
             at.say.step(format!("To see it: bocage secrets get {} {}", live.app, bocage_client::catalog::PASSWORD));
-        } else if !package.is_public && addresses.is_empty() {
+        } else if !is_public && addresses.is_empty() {
             at.say.step(format!("It has no public port. To reach it: bocage proxy {} LOCAL:REMOTE", live.app));
         }
         at.say.result(&live, |live| format!("{}\n", live.url));
-        if self.no_wait || package.manifest.domains.is_empty() {
+        if self.no_wait || manifest.domains.is_empty() {
             return Ok(());
         }
         has_its_domains(&control, &tenant, &live.app).await

@@ -8,9 +8,10 @@ use bocage_api::{
 };
 use bocage_client::{
     authority::Owned,
-    failure::{Exit, Failure},
+    failure::Failure,
     group::Group,
     invocation::Invocation,
+    regroup::secrets::check_restartable,
     rollout::{self, Change},
     secrets::{self, Updated},
 };
@@ -36,23 +37,28 @@ pub(crate) struct Restart {
 impl Restart {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let (app, owned) = (&self.app, Owned::find(at, &self.app).await?);
-        let group = Group::of(&owned).await?;
-        let (applied, release) = self.restart(app, &owned).await?;
-        if let Some(group) = &group {
-            let secrets = group.main.secrets().await?;
-            for tier in group.listed() {
-                if let Some(all) = &secrets
-                    && tier.follow(all).await?
-                {
-                    continue;
-                }
-                at.say.step(format!("restarting {}", tier.name));
-                match self.restart(&tier.name, &tier.app).await {
-                    Err(failure) if failure.code() == Code::Stopped => at.say.step(failure.what),
-                    result => drop(result?),
-                }
+        let group = Group::settled(&owned).await?.filter(Group::is_split);
+        let status = owned.control.app_status(owned.cell).await?;
+        check_restartable(&status)?;
+        let restarted = match &group {
+            Some(group) => Box::pin(group.restart(!self.no_wait)).await,
+            None => self.restart(&owned).await,
+        };
+        // With volumes the old containers have stopped, and the cause may be in their files.
+        let applied = restarted.map_err(|failure| {
+            if failure.code() == Code::NotRunning && !status.volumes.is_empty() {
+                failure.next(rescue::advice(app))
+            } else {
+                failure
             }
+        })?;
+        if !self.no_wait
+            && let Ok(now) = owned.control.app_status(owned.cell).await
+            && now.health.state() == HealthState::Degraded
+        {
+            crate::say::warning(bocage_client::status::verdict(&now));
         }
+        let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
         at.say.done(
             &applied,
             format!("Committed the restart of {app}: its instances reload release {release} in place."),
@@ -60,42 +66,18 @@ impl Restart {
         Ok(())
     }
 
-    /// Also returns the release.
-    async fn restart(&self, app: &str, owned: &Owned) -> Result<(Applied, u64), Failure> {
-        let Owned { tenant, control, cell } = owned.clone();
-        let status = control.app_status(cell).await?;
-        if status.scale_max == 0 || (!status.is_started() && status.instances.is_empty()) {
-            return Err(Failure::new(
-                Exit::Conflict,
-                Code::Stopped,
-                format!("{app} is stopped, so it cannot be restarted"),
-            )
-            .next(format!("start it: bocage scale {app} --min 1 --max {}", status.scale_max.max(1))));
-        }
+    async fn restart(&self, Owned { tenant, control, cell }: &Owned) -> Result<Applied, Failure> {
         let mut intent = Intent::default();
         intent.restarts = true;
         let Updated { applied, generation, .. } = if tenant.delegation.is_some() {
-            secrets::repeat(&control, &tenant, cell, intent).await?
+            secrets::repeat(control, tenant, *cell, intent).await?
         } else {
-            secrets::update(&control, &tenant, cell, intent, |before| secrets::decrypt(&tenant, app, before)).await?
+            secrets::update(control, tenant, *cell, intent, |before| secrets::decrypt(tenant, &self.app, before))
+                .await?
         };
-        let release = status.releases.iter().find(|it| it.current).map_or(0, |it| it.number);
         if !self.no_wait {
-            // With volumes the old containers have stopped, and the cause may be in their files.
-            let advise = |it: Failure| {
-                if it.code() == Code::NotRunning && !status.volumes.is_empty() {
-                    it.next(rescue::advice(app))
-                } else {
-                    it
-                }
-            };
-            rollout::until_live(&control, cell, Change::Restart(generation)).await.map_err(advise)?;
-            if let Ok(now) = control.app_status(cell).await
-                && now.health.state() == HealthState::Degraded
-            {
-                crate::say::warning(bocage_client::status::verdict(&now));
-            }
+            rollout::until_live(control, *cell, Change::Restart(generation)).await?;
         }
-        Ok((applied, release))
+        Ok(applied)
     }
 }

@@ -11,7 +11,7 @@ use bocage_client::{
     confirm::{self, Answer},
     control::Control,
     deleted,
-    deletion::{TOO_OLD, confirmations, part, prepare, removable_buckets, submit},
+    deletion::{TOO_OLD, confirmations, removable_buckets},
     failure::{Exit, Failure},
     group::Group,
     invocation::Invocation,
@@ -92,15 +92,8 @@ impl Rm {
             all => format!("{app} with {} ({})", say::counted(all.len(), "bucket"), say::printable(&all.join(", "))),
         };
         self.confirm(&what, is_kept)?;
-        // The main app goes last, so that an interrupted command can be repeated.
-        for tier in &tiers {
-            Box::pin(part(&tier.app, self.purge)).await?;
-        }
-        if is_live {
-            prepare(&owned, &status).await?;
-        }
         let kept_until_ms = (is_kept && !self.purge).then(|| (wall() + REMOVAL_GRACE).0);
-        let applied = submit(&control, &tenant, cell, self.purge).await?;
+        let applied = Box::pin(removal::delete(&owned, &tiers, self.purge)).await?;
         if is_live {
             bocage_client::billing::books::keep_final(&control, tenant.id(), &app).await;
         }

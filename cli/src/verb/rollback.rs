@@ -3,6 +3,7 @@ use std::iter::successors;
 
 use bocage_api::{
     app::{AppStatus, Applied, Release},
+    group_operations::GroupOperationStatus,
     rollout::{FullStatus, Rollout},
     words::{AppKind, Code},
 };
@@ -14,6 +15,7 @@ use bocage_client::{
     group::{Group, Member},
     invocation::Invocation,
     old_nodes,
+    regroup::operation,
     status::newest_served,
     tenant::Tenant,
 };
@@ -45,9 +47,13 @@ impl Rollback {
         let tenant = at.tenant()?;
         let control = at.control(&tenant)?;
         let cell = control.cell_of(tenant.id(), &self.app).await?;
-        let FullStatus { status: AppStatus { releases, .. }, rollout, .. } = control.full_status(cell).await?;
         let app = Owned::new(&control, &tenant, cell);
         Group::reject_tier(&app, "rollback").await?;
+        let superseded = Box::pin(operation::supersede(&app)).await?;
+        let FullStatus { status: AppStatus { releases, .. }, rollout, .. } = control.full_status(cell).await?;
+        if let Some(ended) = superseded.filter(|_| self.to.is_none()) {
+            return self.confirm_end(&control, &ended, &releases);
+        }
         let group = Group::of(&app).await?;
         let is_complete = group.as_ref().is_none_or(|it| it.gap().is_none());
         // `bocage deploy || bocage rollback` must not undo the working release too.
@@ -103,7 +109,7 @@ impl Rollback {
             )));
         }
         let applied = match &group {
-            Some(group) => Box::pin(group.roll_back(to)).await?,
+            Some(group) => Box::pin(group.roll_back(to, !self.no_wait)).await?,
             None => roll_back(&app, to).await?,
         };
         bocage_client::status::tell_of_a_move(&control, cell).await;
@@ -112,6 +118,32 @@ impl Rollback {
         }
         super::volumes::warn_of_unmounted(&control, cell, &self.app).await;
         at.say.done(&applied, format!("Rolled {} back to release {to}, as release {}.", self.app, applied.number));
+        Ok(())
+    }
+
+    /// For an unfinished change that has now been undone, or an unfinished rollback.
+    fn confirm_end(
+        &self,
+        control: &Control,
+        ended: &GroupOperationStatus,
+        releases: &[Release],
+    ) -> Result<(), Failure> {
+        let (app, kind) = (&self.app, ended.kind);
+        if let Some(problem) = operation::leftover(ended) {
+            return Err(Failure::new(
+                Exit::Partial,
+                "left-over",
+                format!("the {kind} has not ended in all parts: {problem}"),
+            )
+            .next(format!("see: bocage status {app}")));
+        }
+        let current = releases.iter().find(|release| release.current);
+        let number = current.map_or(0, |release| release.number);
+        let runs = current.and_then(|release| release.rolled_back_to).unwrap_or(number);
+        let outcome = if ended.error.is_some() { "was given up" } else { "has finished" };
+        let text =
+            format!("The unfinished {kind} {outcome}, and {app} is on release {runs}. To go back further, add --to N.");
+        control.say.done(&Applied { index: 0, outcome: "released".into(), number }, text);
         Ok(())
     }
 

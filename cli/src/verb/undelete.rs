@@ -6,8 +6,7 @@ use bocage_client::{
     deleted,
     failure::{Exit, Failure},
     invocation::Invocation,
-    regroup::removal,
-    restore::{self, Source, Steps},
+    restore::{self, Source},
     volumes::{choice::Wanted, replica::Replica},
 };
 use clap::Args;
@@ -60,12 +59,9 @@ impl Undelete {
         }
         let (source, deleted) =
             (Box::pin(Source::of_app(&control, &tenant, cell, None)).await?, Owned::new(&control, &tenant, cell));
-        let steps = Steps {
-            before_start: async |copy: &Owned| backups::resume(at, &deleted, copy, &app, name).await,
-            after_start: async |copy: &Owned| removal::revive_all(copy, &self.placement).await,
-        };
+        let resume = async |copy: &Owned| backups::resume(at, &deleted, copy, &app, name).await;
         let live =
-            Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, steps)).await?;
+            Box::pin(restore::into_mesh_with(&control, &tenant, &source, Some(name), &self.placement, resume)).await?;
         at.say.result(&live, |live| format!("{}\n", live.url));
         at.say.step(format!(
             "The deleted copy stays until it expires. To erase it now: bocage rm {} --purge",

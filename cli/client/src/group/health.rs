@@ -3,6 +3,7 @@
 use bocage_api::events::AppHealth;
 
 use super::{Group, Member, Retained};
+use crate::regroup::operation::describe;
 
 /// From best to worst.
 const STATES: [&str; 8] = ["idle", "healthy", "starting", "unknown", "degraded", "stopped", "deleted", "down"];
@@ -36,7 +37,8 @@ impl Group {
 
     /// What shows that a deploy or rollback is under way, or was interrupted.
     pub fn gap(&self) -> Option<String> {
-        let surplus = self.tiers.iter().find(|it| !self.main.record().lists(&it.name));
+        let surplus =
+            self.tiers.iter().find(|it| !self.main.record().lists(&it.name) && !self.staged.contains(&it.name));
         self.lag().or_else(|| surplus.map(|it| format!("{} is left over", it.name)))
     }
 
@@ -59,12 +61,15 @@ impl Group {
         let parts: Vec<_> = tiers.iter().map(|(name, it)| format!(" Its part {name} is {}.", it.state)).collect();
         all.push(new(&main.state, main.summary.clone() + &parts.concat()));
         let rank = |it: &AppHealth| STATES.iter().position(|state| *state == it.state);
+        let operation = self.operation.as_ref().and_then(|operation| {
+            Some(new(if operation.is_stalled { "degraded" } else { "starting" }, describe(operation)?))
+        });
         let gap = self.gap().map(|gap| {
             let state = if self.missing().is_some() && !record.is_bridge { "down" } else { "degraded" };
             new(state, format!("A deploy is incomplete: {gap}. Unless it is still running, {}", self.way_out()))
         });
         let worst = all.into_iter().max_by_key(rank).unwrap_or_default();
-        match gap {
+        match operation.or(gap) {
             Some(gap) if rank(&gap) < rank(&worst) => new(&worst.state, format!("{} {}", worst.summary, gap.summary)),
             gap => gap.unwrap_or(worst),
         }

@@ -1,7 +1,7 @@
 //! The apps that one compose file became: a main app with the name and the volumes, and a tier for each scaled service.
 //!
-//! An app is a tier only if its own release names the main app, and a retained release of that names it. No cell spans
-//! a group, so the CLI changes one part after another, and the records show whether it got to the end.
+//! An app is a tier only if its own release names the main app, and a retained release of that names it. The records
+//! in their releases show whether they run the same deploy.
 
 pub(crate) mod record;
 pub mod health;
@@ -9,10 +9,11 @@ pub mod naming;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use bocage_api::words::Code;
+use bocage_api::{group_operations::GroupOperationStatus, words::Code};
 use bocage_protocol::{
     cell::{Release, rollout::Deployment},
     id::CellId,
+    internal::operation::RULES_OF_OPERATIONS,
 };
 use futures::future::join_all;
 use tokio::time::timeout;
@@ -21,6 +22,8 @@ use crate::{
     authority::Owned,
     control::{self, Control},
     failure::{Exit, Failure},
+    old_nodes::has_rules,
+    regroup::plan::has_never_started,
     tenant::Tenant,
 };
 
@@ -36,6 +39,10 @@ pub struct Group {
     pub tiers: Vec<Member>,
     /// The listed tiers that could not be read.
     pub silent: Vec<(String, Failure)>,
+    /// The tiers that a command has created for a change that has not begun. They expire unless it does.
+    pub(crate) staged: Vec<String>,
+    /// The change that its nodes are carrying out.
+    pub operation: Option<GroupOperationStatus>,
 }
 
 #[derive(Clone)]
@@ -60,7 +67,13 @@ impl Group {
         Self::reachable(app).await?.map(Self::answering).transpose()
     }
 
-    /// The same, even if some tiers do not answer.
+    /// The same, once an earlier command's operation has ended.
+    pub async fn settled(app: &Owned) -> Result<Option<Self>, Failure> {
+        Box::pin(crate::regroup::operation::settle(app)).await?;
+        Self::of(app).await
+    }
+
+    /// As [`Self::of`], even if some tiers do not answer.
     pub async fn reachable(app: &Owned) -> Result<Option<Self>, Failure> {
         Box::pin(Self::read(app, Duration::MAX)).await
     }
@@ -93,7 +106,9 @@ impl Group {
             return Ok(None);
         }
         let asked = names.iter().map(|name| within(patience, Member::find(&app.control, &app.tenant, name)));
-        let (found, mut group) = (join_all(asked).await, Self::alone(main));
+        let (found, full) = tokio::join!(join_all(asked), within(patience, app.control.full_status(app.cell)));
+        let mut group = Self::alone(main);
+        group.operation = full.ok().and_then(|full| full.group_operation).filter(|operation| !operation.has_ended());
         for (name, found) in names.into_iter().zip(found) {
             match found {
                 Ok(tier) => group.tiers.extend(tier.filter(|it| it.is_tier_of(&group.main.name))),
@@ -101,11 +116,17 @@ impl Group {
                 Err(_) => {}
             }
         }
+        for tier in group.tiers.iter().filter(|tier| !group.main.record().lists(&tier.name)) {
+            let full = within(patience, tier.app.control.full_status(tier.app.cell)).await;
+            if full.is_ok_and(|full| has_never_started(&full) && has_rules(&full.status, RULES_OF_OPERATIONS)) {
+                group.staged.push(tier.name.clone());
+            }
+        }
         Ok(Some(group))
     }
 
     pub const fn alone(main: Member) -> Self {
-        Self { main, tiers: Vec::new(), silent: Vec::new() }
+        Self { main, tiers: Vec::new(), silent: Vec::new(), staged: Vec::new(), operation: None }
     }
 
     fn answering(mut self) -> Result<Self, Failure> {

@@ -101,8 +101,6 @@ pub struct Package {
     pub secrets: BTreeMap<String, Vec<u8>>,
     /// Set only if the app lacks them.
     pub generated: BTreeMap<String, Vec<u8>>,
-    /// The app keeps none of its other secrets.
-    pub replaces_secrets: bool,
     /// Present if services get replicas. This package then stands for the whole, and is not released itself.
     pub split: Option<Box<split::Split>>,
     pub is_public: bool,
@@ -125,7 +123,6 @@ impl Package {
             content,
             secrets: BTreeMap::new(),
             generated: BTreeMap::new(),
-            replaces_secrets: false,
             split: None,
             is_public: true,
             contents: Contents::default(),
@@ -133,12 +130,11 @@ impl Package {
     }
 
     pub fn has_secrets(&self) -> bool {
-        self.replaces_secrets || !(self.secrets.is_empty() && self.generated.is_empty())
+        !(self.secrets.is_empty() && self.generated.is_empty())
     }
 
     /// The app's secrets after this deploy. A generated value never replaces one, even in a race with another deploy.
     pub fn secrets_over(&self, current: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
-        let current = current.into_iter().filter(|_| !self.replaces_secrets);
         self.generated.clone().into_iter().chain(current).chain(self.secrets.clone()).collect()
     }
 

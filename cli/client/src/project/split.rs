@@ -96,11 +96,13 @@ impl Split {
     }
 
     /// The main app while it still runs the services of these tiers, and already admits them.
-    pub fn bridge(&self, tiers: &[&Part]) -> Piece {
+    ///
+    /// `reduce` may leave out services.
+    pub fn bridge(&self, tiers: &[&Part], reduce: impl Fn(&Self) -> Option<Piece>) -> Piece {
         let mut merged = self.clone();
         merged.parts.retain(|part| tiers.iter().all(|it| it.app != part.app));
         merged.parts[0].services.extend(tiers.iter().flat_map(|it| it.services.clone()));
-        let mut piece = merged.piece(merged.main());
+        let mut piece = reduce(&merged).unwrap_or_else(|| merged.piece(merged.main()));
         let mut network = Network::of(&piece.manifest.env);
         network.allow_from.extend(self.network(self.main()).allow_from);
         network.store(&mut piece.manifest.env);
@@ -245,12 +247,6 @@ impl Split {
         network
     }
 
-    /// The services that take visitors.
-    pub(crate) fn public_services(&self) -> Vec<String> {
-        let exposed = self.exposed().into_iter().map(|(service, _)| service);
-        exposed.chain(self.whole.app.ingress.iter().map(|ingress| ingress.service.clone())).collect()
-    }
-
     /// The services and ports to which the main app passes traffic.
     fn exposed(&self) -> Vec<(String, u16)> {
         let Network { routes, tcp, .. } = self.public_network();
@@ -354,7 +350,7 @@ x-bocage:
     #[test]
     fn the_first_bridge_runs_the_same_containers_as_the_whole() {
         let split = split();
-        let bridge = split.bridge(&Vec::from_iter(split.tiers()));
+        let bridge = split.bridge(&Vec::from_iter(split.tiers()), |_| None);
         assert_eq!((bridge.app, bridge.options), (split.whole.app, split.whole.options));
         assert!(Network::of(&bridge.manifest.env).allow_from.iter().any(|it| it.app == "api"));
     }

@@ -1,4 +1,4 @@
-//! Deploys a group's apps one after another, each once the one before runs, and undoes all if one fails.
+//! Plans a deploy: a group's apps are released one after another, each once the one before runs.
 //!
 //! ```text
 //!   the same tiers   main app → tiers
@@ -15,15 +15,18 @@ use bocage_api::app::Deployed;
 use bocage_blob::Owner;
 use bocage_protocol::{
     cell::{Release, TokenRole, rollout::Intent},
-    id::CellId,
+    internal::group_operation::Kind,
     network::{NETWORK_VARIABLE, Network},
 };
 use bocage_workload::App;
 
-use super::{arrange, order::Tiers, removal, undo::Snapshot};
+use super::{
+    arrange,
+    order::Tiers,
+    plan::{Act, MAIN, NewRelease, Plan, has_never_started},
+};
 use crate::{
     authority::Owned,
-    billing::terms,
     ceiling,
     control::Control,
     deployment,
@@ -38,69 +41,99 @@ use crate::{
         split::{Part, Piece, Split},
         used_secrets,
     },
-    say, secrets, services,
+    say,
+    secrets::{self, Values},
+    status,
     tenant::Tenant,
 };
-
-/// The main app's index among the parts.
-const MAIN: usize = 0;
 
 pub struct Deployment<'a> {
     pub control: &'a Control,
     pub tenant: &'a Tenant,
     pub existing: Option<&'a Existing>,
     pub group: Option<&'a Group>,
-    /// The project as one app.
-    pub whole: &'a Package,
     pub file_secrets: Vec<String>,
     pub commit: Option<String>,
+    /// Otherwise it returns once the nodes have taken over.
+    pub waits: bool,
 }
 
 impl Deployment<'_> {
-    /// Returns the main app's release.
-    pub async fn run(mut self) -> Result<Deployed, Failure> {
-        let Self { control, tenant, existing, group, whole, .. } = self;
+    /// `whole` is the project as one app. Returns the main app's release.
+    pub async fn run(mut self, mut whole: Package) -> Result<Deployed, Failure> {
+        let Self { control, tenant, existing, group, .. } = self;
         let earlier = group.iter().flat_map(|it| it.members()).flat_map(|it| it.record().withheld.clone());
         self.file_secrets = Vec::from_iter(earlier.chain(self.file_secrets).collect::<BTreeSet<_>>());
-        let mut snapshot = Snapshot::default();
-        if let Some(existing) = existing {
-            snapshot = Snapshot::take(&Owned::new(control, tenant, existing.cell), group).await?;
-        }
-        let (mut record, mut members, mut steps) = (Record::default(), Vec::new(), Vec::new());
-        if let Some(mut split) = whole.split.as_deref().cloned() {
+        let (app, mut plan) = (whole.manifest.app.clone(), self.empty_plan(&whole.manifest.app).await?);
+        let all = self.secrets(&whole).await?;
+        let mut main_secrets = all.clone().filter(|_| whole.has_secrets());
+        let (mut record, mut packages) = (Record::default(), Vec::new());
+        if let Some(mut split) = whole.split.take() {
             // A bucket has added to both.
             split.whole.manifest.env.clone_from(&whole.manifest.env);
             split.whole.manifest.policy.needs = whole.manifest.policy.needs;
-            members = arrange::arrange(control, tenant, &mut split, existing, group).await?;
-            record = describe(&split, snapshot.last_complete);
-            steps = self.prepare(&split, &record, &members).await?;
-        }
-        let surplus = removal::surplus(group, &record)?;
-        let mut main = None;
-        let all = async {
-            if steps.is_empty() {
-                main = Some(self.release(control, tenant, whole).await?);
+            for member in arrange::arrange(control, tenant, &mut split, existing, group).await? {
+                plan.include(&member).await?;
             }
-            for mut package in steps {
-                let main_cell = main.as_ref().map(cell_of).or(existing.map(|app| app.cell));
-                match main_cell.filter(|_| package.manifest.app != whole.manifest.app) {
-                    Some(cell) => self.release_tier(cell, &mut package, &members).await?,
-                    None => main = Some(self.release(control, tenant, &package).await?),
-                }
-            }
-            Ok(())
-        };
-        if let Err(failure) = Box::pin(all).await {
-            return Err(snapshot.restore(&record.deploy, failure).await);
+            record = describe(&split, plan.way_back);
+            packages = self.prepare(&whole, &split, &record, &plan).await?;
+        } else {
+            packages.push(whole);
         }
-        removal::retire(&surplus).await?;
-        Ok(main.expect("one release is the main app's"))
+        if let Some(group) = group {
+            plan.retire_others(group, &record)?;
+        }
+        for package in packages {
+            let part = plan.part(&package.manifest.app, control, tenant);
+            let held = plan.parts[part].full().map_or(&[][..], |full| &full.status.secrets);
+            let share = |all| Record::of(&package.release()).share(all, held);
+            let secrets = if part == MAIN { main_secrets.take() } else { all.as_ref().map(share) };
+            Box::pin(self.add_release(&mut plan, part, package, secrets)).await?;
+        }
+        let changed = plan.run(self.waits).await?;
+        status::tell_of_a_move(control, changed.main.cell).await;
+        let host = deployment::heard_of(control, tenant, &app).await?.and_then(|found| found.hosts.into_iter().next());
+        let (cell, release) = (changed.main.cell.to_string(), changed.revision.release);
+        Ok(Deployed { app, cell, release, host: host.unwrap_or_default() })
     }
 
-    /// The releases in their order. Whatever can fail without a change fails here.
-    async fn prepare(&self, split: &Split, record: &Record, members: &[Member]) -> Result<Vec<Package>, Failure> {
-        let new: Vec<_> = split.tiers().iter().filter(|it| members.iter().all(|old| old.name != it.app)).collect();
-        for part in &new {
+    /// With the parts that exist, or else the main app that is to be created.
+    async fn empty_plan(&self, app: &str) -> Result<Plan, Failure> {
+        if let Some(group) = self.group {
+            return Plan::of(Kind::Deploy, group).await;
+        }
+        if let Some(existing) = self.existing
+            && let Some(main) = Member::read(Owned::new(self.control, self.tenant, existing.cell)).await?
+        {
+            return Plan::of(Kind::Deploy, &Group::alone(main)).await;
+        }
+        let mut plan = Plan::new(Kind::Deploy);
+        plan.part(app, self.control, self.tenant);
+        Ok(plan)
+    }
+
+    /// The group's secrets after this deploy. `None` for a token.
+    async fn secrets(&self, whole: &Package) -> Result<Option<Values>, Failure> {
+        if self.tenant.delegation.is_some() {
+            return Ok(None);
+        }
+        let present = match self.existing {
+            Some(main) => secrets::current(self.control, self.tenant, main.cell, &whole.manifest.app).await?,
+            None => Values::new(),
+        };
+        Ok(Some(whole.secrets_over(present)))
+    }
+
+    /// The releases in their order.
+    async fn prepare(
+        &self,
+        whole: &Package,
+        split: &Split,
+        record: &Record,
+        plan: &Plan,
+    ) -> Result<Vec<Package>, Failure> {
+        let new: Vec<_> = split.tiers().iter().filter(|tier| plan.is_new(&tier.app)).collect();
+        for part in new.iter().filter(|tier| plan.index_of(&tier.app).is_none()) {
             self.control.plan(&split.piece(part).manifest.policy).await.map_err(|failure| Failure {
                 what: format!("service {}: {}; nothing was changed", part.services[0], failure.what),
                 ..failure
@@ -109,9 +142,10 @@ impl Deployment<'_> {
         let pack = |piece, is_bridge| self.pack(split, piece, Record { is_bridge, ..record.clone() });
         let (is_needed, Tiers { early, late }) =
             (new.iter().any(|it| self.is_needed_meanwhile(split, it)), split.tier_order());
-        let (bridge, order) = if is_needed || (self.existing.is_some() && !new.is_empty()) {
-            (Some(split.bridge(if is_needed { &new } else { &[] })), [early, late, vec![MAIN]])
-        } else if !early.is_empty() && self.may_skip_main(split).await? {
+        let (bridge, order) = if is_needed || (self.started().is_some() && !new.is_empty()) {
+            let reduce = |merged: &Split| merged.main_before_command(self.running());
+            (Some(split.bridge(if is_needed { &new } else { &[] }, reduce)), [early, late, vec![MAIN]])
+        } else if split.has_independent_command() || (!early.is_empty() && self.may_skip_main(whole, split).await?) {
             (None, [early, vec![MAIN], late])
         } else if let Some(bridge) = split.main_before_command(self.running()) {
             (Some(bridge), [early, vec![MAIN], late])
@@ -122,15 +156,20 @@ impl Deployment<'_> {
         bridge.map(|bridge| pack(bridge, true)).into_iter().chain(parts).collect()
     }
 
+    /// The main app, unless an interrupted deploy has only created it.
+    fn started(&self) -> Option<&Existing> {
+        self.existing.filter(|main| !has_never_started(&main.full))
+    }
+
     /// The services of all parts.
     fn running(&self) -> Option<&App> {
-        self.existing?.contents.as_ref()?.containers.as_ref()
+        self.started()?.contents.as_ref()?.containers.as_ref()
     }
 
     /// Whether the release command can run against the main app as it is.
-    async fn may_skip_main(&self, split: &Split) -> Result<bool, Failure> {
+    async fn may_skip_main(&self, whole: &Package, split: &Split) -> Result<bool, Failure> {
         let (Some(Existing { cell, release: Some(old), contents: Some(running), .. }), Some(group)) =
-            (self.existing, self.group)
+            (self.started(), self.group)
         else {
             return Ok(false);
         };
@@ -143,9 +182,9 @@ impl Deployment<'_> {
             return Ok(false);
         }
         let mut changed = Vec::new();
-        if self.whole.has_secrets() {
-            let before = secrets::current(self.control, self.tenant, *cell, &self.whole.manifest.app).await?;
-            let after = self.whole.secrets_over(before.clone()).into_iter();
+        if whole.has_secrets() {
+            let before = secrets::current(self.control, self.tenant, *cell, &whole.manifest.app).await?;
+            let after = whole.secrets_over(before.clone()).into_iter();
             changed.extend(after.filter(|(name, value)| before.get(name) != Some(value)).map(|(name, _)| name));
         }
         // Any other is a variable of every service.
@@ -167,84 +206,60 @@ impl Deployment<'_> {
         record.withheld = self.file_secrets.iter().filter(|it| !used.contains(it)).cloned().collect();
         record.store(&mut package.manifest.env);
         crate::project::network::reserve(&mut package.manifest);
-        if record.part_of().is_none() {
-            (package.secrets, package.generated) = (self.whole.secrets.clone(), self.whole.generated.clone());
-        }
         Ok(package)
     }
 
-    async fn release_tier(&self, main: CellId, package: &mut Package, members: &[Member]) -> Result<(), Failure> {
-        let member = members.iter().find(|it| it.name == package.manifest.app);
-        let (control, tenant) = member.map_or((self.control, self.tenant), |it| (&it.app.control, &it.app.tenant));
-        if tenant.delegation.is_none() {
-            let all = self.whole.secrets_over(secrets::current(control, tenant, main, &self.whole.manifest.app).await?);
-            let held = match member {
-                Some(it) => control.app_status(it.app.cell).await?.secrets,
-                None => Vec::new(),
-            };
-            package.secrets = Record::of(&package.release()).share(&all, &held);
-            package.replaces_secrets = !held.is_empty();
+    async fn add_release(
+        &self,
+        plan: &mut Plan,
+        part: usize,
+        package: Package,
+        secrets: Option<Values>,
+    ) -> Result<(), Failure> {
+        let (control, tenant) = (&plan.parts[part].control, &plan.parts[part].tenant);
+        let (release, mut intent) = (package.release(), Intent::default());
+        intent.file_secrets.clone_from(&self.file_secrets);
+        intent.commit.clone_from(&self.commit);
+        if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
+            let existing = Existing::without_contents(control, tenant, &release.app).await?;
+            intent.ceiling = ceiling::for_deploy(control, &release.policy, existing.as_ref()).await?;
         }
-        let cell = cell_of(&self.release(control, tenant, package).await?);
-        if tenant.delegation.is_none()
-            && let Err(failure) =
-                terms::share_budget(&Owned::new(control, tenant, main), &Owned::new(control, tenant, cell)).await
-        {
-            say::warning(format!("the budget does not cover {} yet: {}", package.manifest.app, failure.what));
-        }
-        if let Ok(status) = control.app_status(cell).await {
-            services::warnings(&services::list(control, cell, &status).await).iter().for_each(say::warning);
-        }
+        let services = package.contents.containers.iter().flat_map(|app| &app.services).map(|service| &*service.name);
+        let title = say::bold(&format!("deploying {}: {}", release.app, services.collect::<Vec<_>>().join(", ")));
+        let new = NewRelease { release, content: Some(package.content), secrets, intent };
+        plan.push(part, Some(title), Act::Release(Box::new(new)));
         Ok(())
-    }
-
-    async fn release(&self, control: &Control, tenant: &Tenant, package: &Package) -> Result<Deployed, Failure> {
-        let (app, policy) = (&package.manifest.app, &package.manifest.policy);
-        let services = package.contents.containers.iter().flat_map(|it| &it.services).map(|it| &*it.name);
-        control.say.step(say::bold(&format!("deploying {app}: {}", services.collect::<Vec<_>>().join(", "))));
-        let work = async {
-            let mut intent = Intent::default();
-            intent.file_secrets.clone_from(&self.file_secrets);
-            intent.commit.clone_from(&self.commit);
-            if tenant.delegation.is_none() || tenant.role() == Some(TokenRole::Operator) {
-                let existing = Existing::without_contents(control, tenant, app).await?;
-                intent.ceiling = ceiling::for_deploy(control, policy, existing.as_ref()).await?;
-            }
-            let deployed = deployment::release(control, tenant, package, intent).await?.deployed;
-            deployment::until_running(control, cell_of(&deployed), deployed.release).await.map(|_| deployed)
-        };
-        Box::pin(work).await.map_err(|it| Failure { what: format!("{app}: {}", it.what), ..it })
     }
 }
 
 impl Group {
-    /// Gives every part other settings, as one deploy. `submit` returns the release's number once it runs.
+    /// Gives every part other settings, as one deploy. Returns the main app's release.
+    ///
+    /// `prepare` checks a part's old and new release. Unless it `waits`, it returns once the nodes have taken over.
     pub async fn amend(
         &self,
         change: impl Fn(&Release) -> Result<Release, Failure>,
-        submit: impl AsyncFn(&Owned, Release, Release) -> Result<u64, Failure>,
+        prepare: impl AsyncFn(&Owned, Release, &Release) -> Result<Intent, Failure>,
+        waits: bool,
     ) -> Result<u64, Failure> {
         if let Some(gap) = self.gap() {
             return Err(
                 Failure::new(Exit::Conflict, "incomplete", format!("{gap}; nothing was changed")).next(self.way_out())
             );
         }
-        let (snapshot, deploy) = (Snapshot::take(&self.main.app, Some(self)).await?, new_deploy());
-        let mut numbers = Vec::new();
-        for Member { app, .. } in self.members() {
-            let work = async {
-                let old = app.control.current_release(app.cell).await?;
-                let mut new = change(&old)?;
-                Record { deploy: deploy.clone(), previous: snapshot.last_complete, ..Record::of(&old) }
-                    .store(&mut new.env);
-                submit(app, old, new).await
-            };
-            match Box::pin(work).await {
-                Ok(number) => numbers.push(number),
-                Err(failure) => return Err(snapshot.restore(&deploy, failure).await),
-            }
+        let (mut plan, deploy) = (Plan::of(Kind::Configure, self).await?, new_deploy());
+        for member in [&self.main].into_iter().chain(self.listed()) {
+            let (part, app) = (plan.include(member).await?, &member.app);
+            let old = app.control.current_release(app.cell).await?;
+            let mut release = change(&old)?;
+            Record { deploy: deploy.clone(), previous: plan.way_back, ..Record::of(&old) }.store(&mut release.env);
+            let intent = Box::pin(prepare(app, old, &release)).await?;
+            let new = NewRelease { release, content: None, secrets: None, intent };
+            plan.push(part, Some(format!("configuring {}", member.name)), Act::Release(Box::new(new)));
         }
-        Ok(numbers[0])
+        let changed = plan.run(waits).await?;
+        status::tell_of_a_move(&changed.main.control, changed.main.cell).await;
+        Ok(changed.revision.release)
     }
 }
 
@@ -258,8 +273,4 @@ fn describe(split: &Split, previous: Option<u64>) -> Record {
     let tiers: Vec<_> = split.tiers().iter().map(tier).collect();
     let deploy = if tiers.is_empty() { String::new() } else { new_deploy() };
     Record { main: split.main().app.clone(), deploy, tiers, previous, ..Record::default() }
-}
-
-fn cell_of(deployed: &Deployed) -> CellId {
-    deployed.cell.parse().expect("a node names cells by their ids")
 }

@@ -36,6 +36,12 @@ impl Split {
         self.commanded().map(|service| self.whole.app.dependencies_of(&service.name)).unwrap_or_default()
     }
 
+    /// Whether a tier has the command, and it needs no service of the main app.
+    pub(super) fn has_independent_command(&self) -> bool {
+        let needed = self.needed_by_command();
+        self.commanded().is_some() && self.main().services.iter().all(|name| !needed.contains(&name[..]))
+    }
+
     /// Whether what the command needs of the main app runs already, and uses none of these secrets.
     pub(super) fn is_ready_for_command(&self, running: &Contents, changed_secrets: &[String]) -> bool {
         let (needed, mut main) = (self.needed_by_command(), self.piece(self.main()));
@@ -50,18 +56,14 @@ impl Split {
     }
 
     /// The main app without the services that must wait for the command. `None` if there are none, or only those.
-    ///
-    /// One that takes visitors stays, because they would have nowhere to go.
     pub(super) fn main_before_command(&self, running: Option<&App>) -> Option<Piece> {
         let (commanded, app) = (self.commanded()?, &self.whole.app);
         let is_new_code = |service: &Service| match running.and_then(|app| app.service(&service.name)) {
             Some(old) => Service { depends_on: service.depends_on.clone(), ..old.clone() } != *service,
             None => service.image == commanded.image,
         };
-        let (needed, public) = (self.needed_by_command(), self.public_services());
-        let is_kept = |service: &&Service| {
-            needed.contains(&service.name[..]) || public.contains(&service.name) || !is_new_code(service)
-        };
+        let needed = self.needed_by_command();
+        let is_kept = |service: &&Service| needed.contains(&service.name[..]) || !is_new_code(service);
         let mut kept = BTreeSet::new();
         for service in self.services(self.main()).filter(is_kept) {
             kept.insert(&service.name[..]);
@@ -133,8 +135,10 @@ x-bocage:
             Some(services.into_iter().map(|it| it.name).collect::<Vec<_>>().join(" "))
         };
         let running = running().containers;
-        assert_eq!(names(SHOP, None).unwrap(), "admin db");
+        assert_eq!(names(SHOP, None).unwrap(), "db");
         assert_eq!(names(SHOP, running.as_ref()), None);
-        assert_eq!(names(&SHOP.replace("image: app,", "image: app, user: a,"), running.as_ref()).unwrap(), "admin db");
+        assert_eq!(names(&SHOP.replace("image: app,", "image: app, user: a,"), running.as_ref()).unwrap(), "db");
+        assert!(!split(SHOP).has_independent_command());
+        assert!(split(&SHOP.replace("[db, search]", "[search]")).has_independent_command());
     }
 }

@@ -1,31 +1,74 @@
-//! Deletes tiers, and finds deleted ones again.
+//! Deletes groups and tiers, and finds deleted ones again.
 
+use bocage_api::app::Applied;
+use bocage_protocol::internal::group_operation::Kind;
+
+use super::{operation, plan::Plan};
 use crate::{
     authority::Owned,
+    billing::books,
     deleted, deletion,
     failure::{Exit, Failure},
     group::{Group, Member, Record, find},
-    restore::{self, Placement},
     say,
 };
 
-/// The tiers that are not in this record.
-pub(super) fn surplus<'a>(group: Option<&'a Group>, record: &Record) -> Result<Vec<&'a Member>, Failure> {
-    let tiers: Vec<_> = group.iter().flat_map(|it| &it.tiers).filter(|it| !record.lists(&it.name)).collect();
-    let Some(tier) = tiers.iter().find(|it| it.app.tenant.delegation.is_some()) else { return Ok(tiers) };
-    let what = format!("this would delete {}, which a token cannot do; nothing was changed", tier.name);
-    Err(Failure::new(Exit::Unauthorised, "unauthorised", what).next("use the tenant's key"))
+impl Plan {
+    /// Deletes the tiers that are not in this record, once all steps have succeeded.
+    pub(super) fn retire_others(&mut self, group: &Group, record: &Record) -> Result<(), Failure> {
+        for part in self.parts.iter_mut().filter(|part| group.tier(&part.name).is_some() && !record.lists(&part.name)) {
+            if part.tenant.delegation.is_some() && group.staged.contains(&part.name) {
+                continue;
+            }
+            if part.tenant.delegation.is_some() {
+                let what = format!("this would delete {}, which a token cannot do; nothing was changed", part.name);
+                return Err(Failure::new(Exit::Unauthorised, "unauthorised", what).next("use the tenant's key"));
+            }
+            part.is_surplus = true;
+        }
+        Ok(())
+    }
 }
 
-pub(super) async fn retire(tiers: &[&Member]) -> Result<(), Failure> {
-    for Member { name, app, .. } in tiers {
-        Box::pin(deletion::part(app, false)).await.map_err(|it| {
-            Failure::new(Exit::Partial, &it.code, format!("the release is live, but {name} is left over: {}", it.what))
-                .next(format!("delete it: bocage rm {name}"))
-        })?;
-        app.control.say.step(format!("deleted {name}"));
+/// Deletes an app after its tiers. The nodes finish that if the command is interrupted, unless a voter is too old.
+pub async fn delete(app: &Owned, tiers: &[Member], purges: bool) -> Result<Applied, Failure> {
+    let Owned { control, tenant, cell } = app;
+    let (status, mut plan) =
+        (control.app_status(*cell).await?, Plan::new(if purges { Kind::Purge } else { Kind::Delete }));
+    if status.removed_ms.is_none() {
+        deletion::prepare(app, &status).await?;
+        if !tiers.is_empty()
+            && let Some(main) = Member::read(app.clone()).await?
+        {
+            plan.include(&main).await?;
+        }
     }
-    Ok(())
+    let mut live = Vec::new();
+    for tier in tiers {
+        let status = tier.app.control.app_status(tier.app.cell).await?;
+        if status.removed_ms.is_some() || plan.parts.is_empty() {
+            Box::pin(deletion::part(&tier.app, purges)).await?;
+        } else {
+            deletion::prepare(&tier.app, &status).await?;
+            plan.include(tier).await?;
+            live.push(tier);
+        }
+    }
+    if live.is_empty() || !plan.has_operations() {
+        for tier in live {
+            Box::pin(deletion::part(&tier.app, purges)).await?;
+        }
+        return deletion::submit(control, tenant, *cell, purges).await;
+    }
+    plan.commit_order().await?;
+    if let Some(problem) = operation::until_ended(app, &plan.id()).await?.as_ref().and_then(operation::leftover) {
+        return Err(Failure::new(Exit::Partial, "left-over", format!("{} is not deleted yet: {problem}", status.app))
+            .next("repeat this command to delete the parts that answer"));
+    }
+    for tier in live {
+        books::keep_final(control, tenant.id(), &tier.name).await;
+    }
+    Ok(Applied { index: plan.index, outcome: "done".into(), number: 0 })
 }
 
 /// The tiers that go with this app. A purge also takes those that are deleted already.
@@ -46,26 +89,6 @@ pub async fn dependants(app: &Owned, purges: bool) -> Result<Vec<Member>, Failur
     Ok(tiers)
 }
 
-/// Brings back the deleted tiers of an app that has been undeleted under its own name.
-pub async fn revive_all(app: &Owned, placement: &Placement) -> Result<(), Failure> {
-    let Some(group) = Group::of(app).await? else { return Ok(()) };
-    let record = group.main.record();
-    for name in record.tiers.iter().map(|tier| &tier.app) {
-        let deleted = match group.tier(name) {
-            None => group.revivable(name, &record.deploy).await?,
-            // An interrupted command has left its copy open.
-            Some(tier) if restore::operation::status(&tier.app).await?.is_some() => {
-                group.deleted(name).await?.into_iter().find(|deleted| deleted.record().deploy == record.deploy)
-            }
-            Some(_) => None,
-        };
-        if let Some(deleted) = deleted {
-            deleted.revive(&group.main, placement).await?;
-        }
-    }
-    Ok(())
-}
-
 impl Group {
     /// The names of its present and former tiers, unless another app has one now.
     pub async fn billed_tiers(&self) -> Vec<String> {
@@ -84,6 +107,10 @@ impl Group {
         if find(&self.main.app.control, &self.main.app.tenant, name).await?.is_some() {
             return Ok(None);
         }
+        self.deleted_with(name, deploy).await
+    }
+
+    pub(crate) async fn deleted_with(&self, name: &str, deploy: &str) -> Result<Option<Member>, Failure> {
         Ok(self.deleted(name).await?.into_iter().find(|it| it.record().deploy == deploy))
     }
 
@@ -95,19 +122,5 @@ impl Group {
             found.extend(member.filter(|it| it.is_tier_of(&self.main.name)));
         }
         Ok(found)
-    }
-}
-
-impl Member {
-    pub(super) async fn revive(&self, main: &Self, placement: &Placement) -> Result<(), Failure> {
-        let Owned { control, tenant, cell } = &self.app;
-        control.say.step(format!("undeleting {}", self.name));
-        let live = Box::pin(restore::copy(control, tenant, *cell, &self.name, None, placement)).await?;
-        let cell = live.cell.parse().expect("a node names cells by their ids");
-        let copy = Self { app: Owned::new(control, tenant, cell), ..self.clone() };
-        match main.secrets().await? {
-            Some(all) => copy.follow(&all).await.map(drop),
-            None => Ok(()),
-        }
     }
 }

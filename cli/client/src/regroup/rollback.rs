@@ -1,21 +1,15 @@
 //! Rolls a group back. A release of the main app stands for the releases that were deployed with it.
 
 use bocage_api::app::{Applied, Release};
+use bocage_protocol::{cell::TokenRole, internal::group_operation::Kind};
 
-use super::{removal, undo::Snapshot};
+use super::plan::{Act, MAIN, Plan};
 use crate::{
-    authority::Owned,
-    deployment::{self, until_running},
     difference::{self, Difference},
     failure::{Exit, Failure},
-    group::{Group, Member, Retained},
+    group::{Group, Retained},
     restore::Placement,
 };
-
-enum Step<'a> {
-    RollBack(&'a Member, u64),
-    Revive(Member),
-}
 
 impl Group {
     /// Where a rollback leads by default. `before` is the main app's release before the one that it runs.
@@ -67,46 +61,48 @@ impl Group {
         (changes, has_failed)
     }
 
-    pub async fn roll_back(&self, to: u64) -> Result<Applied, Failure> {
+    /// Unless it `waits`, it returns once the nodes have taken over.
+    pub async fn roll_back(&self, to: u64, waits: bool) -> Result<Applied, Failure> {
         let unusable = |why: String| {
             Failure::new(Exit::Conflict, "no-release", format!("cannot roll back to release {to}: {why}"))
                 .next("choose another with --to, or deploy the earlier compose file")
         };
         let target = self.main.releases.iter().find(|it| it.number == to && !it.record.is_bridge);
-        let record = &target.ok_or_else(|| unusable("it was only a step of a deploy".into()))?.record;
-        let mut steps = Vec::new();
+        let target = target.ok_or_else(|| unusable("it was only a step of a deploy".into()))?;
+        let (record, mut plan) = (&target.record, Plan::of(Kind::Rollback, self).await?);
+        plan.retire_others(self, record)?;
+        plan.return_to(MAIN, target);
         for name in record.tiers.iter().map(|it| &it.app) {
-            let step = match self.tier(name) {
-                Some(tier) if tier.record().deploy == record.deploy => continue,
-                Some(tier) => tier.release_of(&record.deploy).map(|it| Step::RollBack(tier, it.number)),
-                None => self.revivable(name, &record.deploy).await?.map(Step::Revive),
-            };
-            steps.push(step.ok_or_else(|| unusable(format!("{name} has no working release from that deploy")))?);
-        }
-        let surplus = removal::surplus(Some(self), record)?;
-        let snapshot = Snapshot::take(&self.main.app, Some(self)).await?;
-        let all = async {
-            let applied = self.main.roll_back(to).await?;
-            for step in &steps {
-                match step {
-                    Step::RollBack(tier, to) => drop(tier.roll_back(*to).await?),
-                    Step::Revive(tier) => tier.revive(&self.main, &Placement::default()).await?,
+            let lacking = || unusable(format!("{name} has no working release from that deploy"));
+            match self.tier(name) {
+                Some(tier) if tier.record().deploy == record.deploy => {}
+                Some(tier) => {
+                    let part = plan.include(tier).await?;
+                    plan.return_to(part, tier.release_of(&record.deploy).ok_or_else(lacking)?);
+                }
+                None => {
+                    let deleted = self.revivable(name, &record.deploy).await?.ok_or_else(lacking)?;
+                    let secrets = self.main.secrets().await?;
+                    Box::pin(plan.revive(&deleted, secrets.as_ref(), &Placement::default())).await?;
                 }
             }
-            Ok(applied)
-        };
-        match Box::pin(all).await {
-            Ok(applied) => removal::retire(&surplus).await.map(|()| applied),
-            Err(failure) => Err(snapshot.restore(&record.deploy, failure).await),
         }
+        let changed = plan.run(waits).await?;
+        Ok(Applied { index: changed.index, outcome: "released".into(), number: changed.revision.release })
     }
 }
 
-impl Member {
-    async fn roll_back(&self, to: u64) -> Result<Applied, Failure> {
-        let Owned { control, cell, .. } = &self.app;
-        control.say.step(format!("returning {} to release {to}", self.name));
-        let applied = deployment::roll_back(&self.app, to).await?;
-        until_running(control, *cell, applied.number).await.map(|_| applied)
+impl Plan {
+    /// A restored app's first release has no instances, because it waited for its data. The part then keeps its scale.
+    fn return_to(&mut self, index: usize, target: &Retained) {
+        let part = &self.parts[index];
+        let title = format!("returning {} to release {}", part.name, target.number);
+        let scale = part.full().map(|full| (full.status.scale_min, full.status.scale_max));
+        // A deployer's rollback keeps the scale anyway.
+        let stops = target.release.policy.scale.max == 0 && part.tenant.role() != Some(TokenRole::Deployer);
+        self.push(index, Some(title), Act::Rollback(target.number));
+        if let Some((min, max)) = scale.filter(|(_, max)| stops && *max > 0) {
+            self.push(index, None, Act::Scale(min, max));
+        }
     }
 }

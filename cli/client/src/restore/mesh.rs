@@ -5,23 +5,21 @@
 
 use bocage_api::{
     app::AppStatus,
-    backup_format::{OBJECTS, RELEASE, VOLUMES},
+    backup_format::{OBJECTS, VOLUMES},
     buckets::INDEX_DISK_BYTES,
     operations::OperationState,
     volumes::{Snapshot, VolumeAction},
     words::{AppKind, Code},
 };
-use bocage_blob::Owner;
 use bocage_protocol::{
     app::backup::Restoring,
-    cell::{AuthorityAction, Release, TenantAction, Workload, bucket::BucketRetention, rollout::Intent},
+    cell::{AuthorityAction, Release, TenantAction, bucket::BucketRetention, rollout::Intent},
     codec,
     id::{CellId, ContentHash, OpId, SessionId},
     internal::operation::{Data, Kind, Order},
     placement::Scale,
     time::Timestamp,
 };
-use bocage_task::bridge;
 use http::Method;
 
 use super::{
@@ -40,13 +38,10 @@ use crate::{
     deletion,
     deployment::{self, Live},
     failure::{Exit, Failure},
-    folders,
     group::naming,
     say,
     secrets::encryption,
-    streams,
     tenant::Tenant,
-    upload::Content,
     volumes::{choice::Wanted, replica::Replica},
 };
 
@@ -67,24 +62,17 @@ pub async fn into_mesh(
     name: Option<&str>,
     placement: &Placement,
 ) -> Result<Live, Failure> {
-    let steps = Steps { before_start: async |_: &Owned| Ok(()), after_start: async |_: &Owned| Ok(()) };
-    into_mesh_with(control, tenant, source, name, placement, steps).await
+    into_mesh_with(control, tenant, source, name, placement, async |_: &Owned| Ok(())).await
 }
 
-/// Give the new app what only the caller knows of. An interrupted command runs them again.
-pub struct Steps<Before, After> {
-    pub before_start: Before,
-    /// It comes before the tiers that are restored from the release.
-    pub after_start: After,
-}
-
+/// `before_start` gives the new app what only the caller knows of. An interrupted command runs it again.
 pub async fn into_mesh_with(
     control: &Control,
     tenant: &Tenant,
     source: &Source,
     name: Option<&str>,
     placement: &Placement,
-    steps: Steps<impl AsyncFn(&Owned) -> Result<(), Failure>, impl AsyncFn(&Owned) -> Result<(), Failure>>,
+    before_start: impl AsyncFn(&Owned) -> Result<(), Failure>,
 ) -> Result<Live, Failure> {
     let import = Import::new(control, tenant, source, name, placement).await?;
     let cell = Box::pin(import.begin()).await.map_err(|failure| {
@@ -100,9 +88,13 @@ pub async fn into_mesh_with(
     if is_staging {
         let staged = async {
             Box::pin(import.stage(&app, state.is_some())).await?;
-            Box::pin((steps.before_start)(&app)).await
+            Box::pin(before_start(&app)).await
         };
         import.or_discard(cell, staged.await).await?;
+    }
+    let mut tiers = None;
+    if matches!(state, Some(OperationState::Staged | OperationState::Failed)) {
+        tiers = Box::pin(import.order_tiers(&app, placement)).await;
     }
     match state {
         None => import.start_by_hand(cell).await?,
@@ -125,8 +117,7 @@ pub async fn into_mesh_with(
         }
     }
     let status = deployment::until_running(control, cell, 1).await?;
-    Box::pin((steps.after_start)(&app)).await?;
-    Box::pin(import.restore_tiers(&app, placement)).await?;
+    Box::pin(import.finish_tiers(&app, tiers, placement)).await?;
     let live = Box::pin(import.announce(cell, &status)).await?;
     // Only now, or the same command could not be repeated to finish.
     if state.is_some() {
@@ -172,16 +163,7 @@ impl<'a> Import<'a> {
         if let Some(there) = control.app(self.tenant.id(), app).await? {
             return self.resume(&there.cell).await;
         }
-        let (cache, failed) = (folders::images()?, |error| streams::failure("cannot unpack the release", &error));
-        let scratch = std::fs::create_dir_all(&cache).and_then(|()| tempfile::tempdir_in(&cache)).map_err(failed)?;
-        let (owner, folder) = (Owner(self.tenant.id().0), scratch.path().to_owned());
-        let tree = |archive| bridge::consume(archive, move |input| attachments::tree(input, owner, &folder));
-        let stream = self.source.open(RELEASE, control.say).await?;
-        let content = match self.release.workload {
-            Workload::Component { .. } => Content::Component(streams::read_all("component", stream).await?.into()),
-            Workload::Site { .. } => Content::Site(tree(stream).await.map_err(failed)?),
-            Workload::Container { .. } => Content::Containers(tree(stream).await.map_err(failed)?),
-        };
+        let (content, _scratch) = self.source.content(self.tenant, control.say).await?;
         content.upload(control).await?;
         let mut release = Release { workload: content.workload(), ..self.release.clone() };
         // A bucket's objects arrive through its instance.
@@ -361,6 +343,7 @@ impl<'a> Import<'a> {
     }
 
     async fn discard(&self, cell: CellId, failure: Failure) -> Failure {
+        Box::pin(self.discard_tiers(&Owned::new(self.control, self.tenant, cell))).await;
         let outcome = match deletion::purge(self.control, self.tenant, cell).await {
             Ok(()) => "nothing was restored".into(),
             Err(_) => format!("{} is incomplete and does not serve", self.release.app),

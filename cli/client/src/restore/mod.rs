@@ -17,7 +17,7 @@ use crate::{control::Control, deployment::Live, failure::Failure, tenant::Tenant
 
 pub use self::{
     in_place::InPlace,
-    mesh::{Steps, into_mesh, into_mesh_with},
+    mesh::{into_mesh, into_mesh_with},
     placement::Placement,
     source::{Source, extras},
 };

@@ -1,28 +1,32 @@
 //! An app's state, and where its larger parts are read from.
 
 use bocage_api::{
-    backup_format::{Extras, VOLUMES},
+    backup_format::{Extras, RELEASE, VOLUMES},
     sealing,
     settings::{SETTINGS, Settings},
 };
+use bocage_blob::Owner;
 use bocage_formats::history::REPLAY_END;
 use bocage_protocol::{
-    cell::Capture,
+    cell::{Capture, Workload},
     id::{CellId, ContentHash, NodeId},
 };
-use bocage_task::bridge::Reader;
+use bocage_task::bridge::{self, Reader};
+use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;
 
 use crate::{
     authority::Owned,
-    bundle::Bundle,
+    bundle::{Bundle, attachments},
     control::{self, Control},
     failure::{Exit, Failure},
+    folders,
     holders::{holder, state_at},
     say::{self, Say},
     secrets::reseal,
     streams,
     tenant::Tenant,
+    upload::Content,
     vault::Point,
 };
 
@@ -117,6 +121,22 @@ impl Source {
         if let Origin::Backup(point) = &self.origin { point.until_ms } else { None }
     }
 
+    /// The release's files, which stay in the directory.
+    pub(super) async fn content(&self, owner: &Tenant, say: Say) -> Result<(Content, TempDir), Failure> {
+        let (stream, scratch) = (self.open(RELEASE, say).await?, scratch()?);
+        let (owner, folder) = (Owner(owner.id().0), scratch.path().to_owned());
+        let tree = async |archive| {
+            let tree = bridge::consume(archive, move |input| attachments::tree(input, owner, &folder)).await;
+            tree.map_err(|error| unpack_failure(&error))
+        };
+        let content = match self.capture.release.workload {
+            Workload::Component { .. } => Content::Component(streams::read_all("component", stream).await?.into()),
+            Workload::Site { .. } => Content::Site(tree(stream).await?),
+            Workload::Container { .. } => Content::Containers(tree(stream).await?),
+        };
+        Ok((content, scratch))
+    }
+
     pub async fn open(&self, part: &'static str, say: Say) -> Result<Reader, Failure> {
         let (stream, total) = match &self.origin {
             Origin::File(bundle) => return bundle.open(&format!("{part}.tar")),
@@ -165,4 +185,13 @@ fn open_secrets(tenant: &Tenant, capture: &Capture) -> Secrets {
         ));
         Vec::new()
     })
+}
+
+pub(super) fn scratch() -> Result<TempDir, Failure> {
+    let cache = folders::images()?;
+    std::fs::create_dir_all(&cache).and_then(|()| tempfile::tempdir_in(&cache)).map_err(|error| unpack_failure(&error))
+}
+
+pub(super) fn unpack_failure(error: &std::io::Error) -> Failure {
+    streams::failure("cannot unpack the release", error)
 }

@@ -215,7 +215,8 @@ pub struct Outcome {
     pub failure: Option<String>,
 }
 
-async fn poll(control: &Control, cell: CellId) -> Result<FullStatus, Failure> {
+/// It waits for a node that is busy, or a cell that elects a leader.
+pub(crate) async fn poll(control: &Control, cell: CellId) -> Result<FullStatus, Failure> {
     let began = Instant::now();
     loop {
         match control.full_status(cell).await {

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Attempts at an update that conflicts with concurrent ones.
-const TRIES_MAX: u32 = 5;
+pub(crate) const TRIES_MAX: u32 = 5;
 
 pub type Values = BTreeMap<String, Vec<u8>>;
 

@@ -120,13 +120,13 @@ fn a_failed_or_interrupted_deploy_leads_back_to_the_old_release() {
     mesh.await_page(0, &host, "/", "2 1");
 
     let deploy = Process(mesh.shell("STORE='4; sleep 999' exec bocage deploy").spawn().unwrap());
-    mesh.await_output("bocage status shop", "shop-web runs another deploy than shop");
+    mesh.await_output("bocage status shop", "A deploy is under way in shop, step 1 of 2");
     drop(deploy);
     mesh.sh("bocage rollback shop");
     assert_eq!(store_version(&mesh), "1");
     mesh.await_output("bocage status shop", "shop is healthy");
 
-    mesh.sh("bocage rollback shop --to 1");
+    mesh.sh("bocage rollback shop --to 1 --no-wait");
     mesh.await_page(0, &host, "/", "1 1");
 }
 
@@ -162,18 +162,38 @@ fn an_interrupted_split_is_visible_and_rollbacks_cross_a_split() {
     assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop"]);
 
     let deploy = Process(mesh.shell(&format!("BEFORE='{together} || sleep 999' exec bocage deploy")).spawn().unwrap());
-    mesh.await_output("bocage ls", "part of shop");
+    mesh.await_output("bocage status shop", "A deploy is under way");
     drop(deploy);
-    mesh.await_output("bocage status shop", "A deploy is incomplete");
+    mesh.await_output("bocage status shop", "A deploy is under way in shop-web");
     mesh.await_page(0, &host, "/", "1 1");
     mesh.sh("bocage rollback shop");
-    assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop"]);
+    within(PATIENCE, "the tier is gone", || texts(&mesh.ask("ls"), "app") == ["shop"]);
 
     mesh.sh("WEB=2 bocage deploy; REPLICAS=1 WEB=3 bocage deploy; bocage rollback shop");
     mesh.await_page(0, &host, "/", "2 1");
     mesh.sh("bocage rollback shop");
     mesh.await_page(0, &host, "/", "1 1");
     assert_eq!(texts(&mesh.ask("ls"), "app"), ["shop"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_change_ends_although_its_command_and_the_main_apps_node_are_gone() {
+    let (image, mesh) = (image("busybox"), Demo::isolated(4));
+    mesh.has("compose.yaml", SHOP.replace("$IMAGE", &image));
+    let host = mesh.live("bocage deploy");
+    mesh.await_three_copies("shop");
+    mesh.sh("echo 1 | bocage secrets set shop OTHER; STORE=2 BEFORE=false bocage deploy --no-wait");
+    mesh.await_output("bocage events shop", "The deploy is incomplete: shop-web: it did not start");
+    assert_eq!(store_version(&mesh), "1");
+
+    // Node 0 is the CLI's.
+    let victim = mesh.host_of("shop").max(1);
+    mesh.sh("STORE=3 WEB=3 BEFORE='sleep 8' bocage deploy --no-wait");
+    mesh.await_output("bocage status shop", "A deploy is under way in shop-web");
+    mesh.burn(victim);
+    mesh.await_page(0, &host, "/", "3 3");
+    within(PATIENCE, "the operation is done", || mesh.ask("status shop")["group_operation"]["state"] == "done");
 }
 
 #[test]
