@@ -24,6 +24,9 @@ pub struct Controllers {
     /// Tenants keep restoring their apps in place until the faults are over.
     #[doc(hidden)]
     pub restores: bool,
+    /// The apps are one group, whose tenant keeps changing it as under `rollouts`, which must be off.
+    #[doc(hidden)]
+    pub groups: bool,
     /// The backup target takes no changes until the faults are over.
     #[doc(hidden)]
     pub target_outage: bool,
@@ -52,6 +55,9 @@ impl Controllers {
         }
         if self.restores {
             world.add_restores();
+        }
+        if self.groups {
+            world.add_groups();
         }
         if self.target_outage {
             world.add_target_outage();

@@ -20,6 +20,7 @@ pub(crate) mod controllers;
 pub(crate) mod ports;
 pub(crate) mod restores;
 pub(crate) mod rollouts;
+pub(crate) mod groups;
 pub(crate) mod volumes;
 pub(crate) mod reserves;
 pub(crate) mod pauses;

@@ -22,6 +22,7 @@ pub(super) enum Waiting {
     Guest { client: u32, ticket: u32 },
     Control(super::control::Handle),
     Events(super::control::Handle),
+    Errand(super::control::Handle),
     Volume(super::volumes::Asked),
     Offered,
     Drained,
@@ -91,6 +92,7 @@ impl World {
             Waiting::Guest { client, ticket } => self.guest_answered(client, ticket, result),
             Waiting::Control(handle) => self.control_answered(handle, result),
             Waiting::Events(handle) => self.post_events(handle, &result),
+            Waiting::Errand(handle) => self.end_errand(handle, result),
             Waiting::Volume(asked) => self.volume_answered(node, asked, result),
             Waiting::Offered => {}
             Waiting::Drained => self.drained(node, result),

@@ -133,3 +133,41 @@ fn a_port_that_is_given_twice_is_caught() {
     (buggy.ports, buggy.bug) = (true, Some(bocage_protocol::app::Bug::ForgottenPorts));
     assert!((0..8).any(|seed| buggy.run(&scenario, seed).violations.iter().any(|it| it.what.contains("have port"))));
 }
+
+/// A main app and two tiers.
+fn group_in(seconds: u32, faults: &str) -> Scenario {
+    let apps = ["shop", "web", "api"].map(|name| format!("[[app]]\nname = \"{name}\"\n")).concat();
+    let mut scenario = five(seconds, &format!("{apps}[workload]\nclients = 1\nthink_ms = 5000\n{faults}"));
+    scenario.settle_s = 100;
+    scenario
+}
+
+#[test]
+fn a_groups_changes_finish_or_are_undone_under_faults() {
+    let (mut controllers, mut done, mut undone) = (Controllers::default(), 0, 0);
+    controllers.groups = true;
+    let storms = [("crash", 2, 2), ("cut", 6, 2), ("stall", 12, 1), ("power", 1, 5)];
+    let (seeds, kinds) = if cfg!(debug_assertions) { (1, 1) } else { (50, storms.len()) };
+    for seed in 0..seeds {
+        for (what, for_s, nodes) in &storms[..kinds] {
+            let faults = (0..5).map(|n| fault(12 + n * 23, *for_s, what, &format!("who = {{ any = {nodes} }}")));
+            let report = controllers.run(&group_in(120, &faults.collect::<String>()), seed);
+            assert_eq!(report.violations, [], "{what}, seed {seed}: {}", report.to_text());
+            done += report.counts.get("group_changes_done").unwrap_or(&0);
+            undone += report.counts.get("group_changes_undone").unwrap_or(&0);
+        }
+    }
+    assert!(done > 0 && undone > 0, "{done} changes finished, and {undone} were undone");
+}
+
+#[test]
+#[cfg(any(debug_assertions, feature = "planted"))]
+fn a_half_applied_secret_is_caught() {
+    let (scenario, mut controllers) = (group_in(60, ""), Controllers::default());
+    (controllers.groups, controllers.bug) = (true, Some(bocage_protocol::app::Bug::HalfAppliedSecret));
+    let is_caught =
+        |seed: &u64| controllers.run(&scenario, *seed).violations.iter().any(|it| it.what.contains("another secret"));
+    let seed = (0..8).find(is_caught).expect("a seed shows the bug");
+    controllers.bug = None;
+    assert_eq!(controllers.run(&scenario, seed).violations, []);
+}

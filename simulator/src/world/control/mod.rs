@@ -6,6 +6,7 @@ mod backups;
 mod holds;
 mod ports;
 mod restores;
+mod groups;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,7 +14,7 @@ use bocage_protocol::{
     app::{
         Action, Bug, RETRY, View, Write,
         contract::Registrar,
-        internal::{Copier, Lag, LagWatch},
+        internal::{Conductor, Copier, Lag, LagWatch},
         ports::Allotter,
         release_command::ReleaseCommand,
     },
@@ -42,6 +43,7 @@ pub(super) struct Control {
     serial: u64,
     check: Controlled,
     has_rollouts: bool,
+    has_groups: bool,
     holds: Option<holds::Holds>,
     ports: Option<ports::Allotments>,
     restores: Option<Swaps>,
@@ -91,7 +93,9 @@ pub(super) enum Step {
     Restore,
     /// This attempt has copied its data.
     Swap(Handle, Box<Operation>),
-    /// The release that follows an app's staged secrets.
+    /// The tenant changes its group.
+    Regroup,
+    /// A command that follows others, such as the release after an app's staged secrets.
     Release(usize, Box<(cell::rollout::Intent, cell::TenantAction)>),
 }
 
@@ -110,6 +114,7 @@ impl World {
             serial: 0,
             check: Controlled::default(),
             has_rollouts: false,
+            has_groups: false,
             holds: None,
             ports: None,
             restores: None,
@@ -164,6 +169,7 @@ impl World {
             Step::Ports => self.change_ports(),
             Step::Restore => self.order_restores(),
             Step::Swap(handle, attempt) => self.swap_volumes(handle, &attempt),
+            Step::Regroup => self.change_group(),
             Step::Change => self.change_apps(),
             Step::Release(app, change) => self.send_change(app, change.0, change.1),
             Step::Booted if !self.runs(node) => {}
@@ -229,6 +235,11 @@ impl World {
             let Some(leader) = app.leader.and_then(|leader| self.numbers.get(&leader)) else { continue };
             found.extend(control.check.overdue(app, self.hosts[*leader as usize].clock.now(self.at).wall));
         }
+        if control.has_groups {
+            let parts = self.parts_of_group();
+            found.extend(parts.first().and_then(crate::check::groups::unfinished));
+            found.extend(crate::check::groups::is_whole(&parts).err());
+        }
         for what in found {
             self.violated(Property::Eventually, None, what);
         }
@@ -245,6 +256,9 @@ impl World {
             }
             if self.control().restores.is_some() {
                 self.wake_or_create((node, cell, Concern::Restore), Machine::Restore(Copier::default()));
+            }
+            if self.control().has_groups {
+                self.wake_or_create((node, cell, Concern::Group), Machine::Group(Conductor::default()));
             }
             if self.control().has_outage {
                 self.wake_or_create((node, cell, Concern::Lag), Machine::Lag(LagWatch::default()));

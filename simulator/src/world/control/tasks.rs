@@ -11,7 +11,7 @@ use bocage_protocol::{
         cron::{self, Cron, Tick},
         data::DataReporter,
         health::Reporter,
-        internal::{Copier, LagWatch},
+        internal::{Conductor, Copier, ErrandResult, LagWatch},
         ports::Allotter,
         release_command::ReleaseCommand,
         rollout::Judge,
@@ -54,6 +54,7 @@ pub(super) enum Concern {
     Lag,
     /// Of this instance.
     Command(u64),
+    Group,
 }
 
 pub(super) enum Machine {
@@ -68,6 +69,7 @@ pub(super) enum Machine {
     Archive(Archiver),
     Restore(Copier),
     Lag(LagWatch),
+    Group(Conductor),
     /// With the delivery whose events are being read.
     Webhook(Webhook, Option<Delivery>),
     /// With its instance and release.
@@ -83,6 +85,7 @@ pub(in crate::world) enum Ended {
     Shipment(Shipped),
     Copy(operation::Step),
     LagEvent,
+    Errand(Box<ErrandResult>),
     Allotment(Vec<u16>),
     Command,
 }
@@ -148,6 +151,7 @@ impl World {
             Machine::Backup(scheduler) => scheduler.step(view, &true).map(|_| self.back_up(handle, view)),
             Machine::Archive(archiver) => archiver.step(view, &position).map(|after| self.ship(handle, view, &after)),
             Machine::Restore(copier) => copier.step(view, &copy_facts).map(|attempt| self.start_copy(handle, attempt)),
+            Machine::Group(conductor) => conductor.step(view, &()).map(|errand| self.run_errand(handle, errand)),
             Machine::Lag(watch) => {
                 watch.step(view, &position).map(|_| self.start_task(handle, "archive_lags", Ended::LagEvent))
             }
@@ -193,6 +197,7 @@ impl World {
             (Machine::Backup(scheduler), Ended::Backup(result)) => scheduler.finished(result),
             (Machine::Archive(archiver), Ended::Shipment(shipped)) => archiver.finished(shipped),
             (Machine::Restore(copier), Ended::Copy(end)) => copier.finished(end),
+            (Machine::Group(conductor), Ended::Errand(result)) => conductor.finished(*result),
             (Machine::Lag(watch), Ended::LagEvent) => watch.finished(()),
             (&mut Machine::Command(ref mut command, instance, release), Ended::Command) => {
                 command.finished(());
