@@ -89,6 +89,7 @@ pub(super) fn new_project(session: &Session<'_>, kind: Kind) -> Project {
     let name = match kind {
         Kind::Sqlite => format!("sqlite-{number}"),
         Kind::Postgres => format!("postgres-{number}"),
+        Kind::Group => format!("group-{number}"),
         Kind::Site => format!("site-{number}"),
         Kind::Bucket => BUCKET.to_owned(),
     };

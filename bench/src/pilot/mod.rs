@@ -134,7 +134,7 @@ async fn run_steps(
     seed: u64,
     steps: &mut Vec<&'static str>,
 ) -> Result<(), Vec<Violation>> {
-    session.step("Book the mesh", book).await?;
+    session.step("Book the mesh", async |session| book(session, options.needs_group()).await).await?;
     if let Some(plant) = options.plant {
         return session.step("Plant a fault", async |session| plant.run(session).await).await;
     }
@@ -165,9 +165,9 @@ async fn run_steps(
     session.step("Verify all data", verify).await
 }
 
-async fn book(session: &mut Session<'_>) -> anyhow::Result<()> {
+async fn book(session: &mut Session<'_>, with_group: bool) -> anyhow::Result<()> {
     let postgres = session.images.has_postgres().then_some(Kind::Postgres);
-    for kind in [Kind::Bucket, Kind::Site].into_iter().chain(postgres) {
+    for kind in [Kind::Bucket, Kind::Site].into_iter().chain(postgres).chain(with_group.then_some(Kind::Group)) {
         ensure!(booking::add_app(session, kind).await?, "an empty mesh has no room for an app of kind {kind:?}");
     }
     booking::fill(session).await?;
@@ -184,6 +184,10 @@ impl Options {
             Some(plant) => plant.needs_backups(),
             None => operations::chosen(&self.operations).any(operations::Operation::needs_backups),
         }
+    }
+
+    fn needs_group(&self) -> bool {
+        self.plant.is_none() && operations::chosen(&self.operations).any(operations::Operation::needs_group)
     }
 
     fn replay(&self, bocage: &Bocage, seed: u64, steps: usize) -> String {

@@ -1,6 +1,7 @@
 #!/bin/sh
 # A table of numbered rows in SQLite, or in PostgreSQL if PGDATA is set. `ledger.sh serve` starts the database and a web
-# server, which runs this file as a CGI script for the queries insert=ROW, delete=ROW, rows, verify and release.
+# server, which runs this file as a CGI script for the queries insert=ROW, delete=ROW, rows, verify, release and settings.
+# With DATABASE set, it is a web tier that passes the queries on to that host, and does not start with a broken SECRET.
 set -eu
 
 sql() {
@@ -12,6 +13,10 @@ sql() {
 }
 
 serve() {
+    if [ -n "${DATABASE:-}" ]; then
+        [ "$SECRET" != broken ]
+        exec httpd -f -p 8080 -h /www
+    fi
     table='create table if not exists ledger (id bigint primary key, body text)'
     if [ -z "${PGDATA:-}" ]; then
         sql "pragma journal_mode = $JOURNAL_MODE; $table"
@@ -30,7 +35,20 @@ verify() {
     fi
 }
 
+settings() {
+    echo "$RELEASE ${SECRET:-} ${SETTING:-}"
+}
+
+pass_on() {
+    [ "$QUERY_STRING" != settings ] || settings
+    timeout 10 wget -qO- "http://$DATABASE:8080/cgi-bin/ledger?$QUERY_STRING"
+}
+
 answer() {
+    if [ -n "${DATABASE:-}" ]; then
+        pass_on
+        return
+    fi
     row=${QUERY_STRING#*=}
     case "$QUERY_STRING" in
     insert=*) sql "insert into ledger values ($row, '$(printf '%0500d' "$row")')" ;;
@@ -38,6 +56,7 @@ answer() {
     rows) sql 'select id from ledger where id = cast(body as bigint)' ;;
     verify) verify ;;
     release) echo "$RELEASE" ;;
+    settings) settings ;;
     *) return 1 ;;
     esac
 }

@@ -39,13 +39,14 @@ pub(super) async fn check(session: &mut Session<'_>) {
 }
 
 async fn check_list(session: &Session<'_>, tenant: Tenant) -> anyhow::Result<()> {
-    let expected: Vec<_> = session.model.apps.iter().filter(|app| app.tenant == tenant).map(App::name).collect();
+    let expected: Vec<_> =
+        session.model.apps.iter().filter(|app| app.tenant == tenant).flat_map(|app| app.project.apps()).collect();
     // A tenant that has never deployed has no key.
     if expected.is_empty() && session.model.deleted.iter().all(|app| app.tenant != tenant) {
         return Ok(());
     }
     let listed: Vec<Listed> = session.cli().tenant(tenant, &["apps"]).query().await?;
-    compare_lists(listed.iter().map(|listed| &*listed.app).collect(), expected)
+    compare_lists(listed.iter().map(|listed| &*listed.app).collect(), expected.iter().map(String::as_str).collect())
 }
 
 fn compare_lists(mut listed: Vec<&str>, mut expected: Vec<&str>) -> anyhow::Result<()> {

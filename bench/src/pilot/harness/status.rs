@@ -13,6 +13,17 @@ pub(crate) struct Status {
     copies: Vec<DataCopy>,
     /// Absent before version 0.4.0, and for apps that need no successor.
     failover: Option<Failover>,
+    /// The tiers of a group.
+    #[serde(default)]
+    parts: Vec<Self>,
+    /// The copy of a restore or undelete.
+    operation: Option<Operation>,
+    group_operation: Option<Operation>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Operation {
+    state: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -70,7 +81,16 @@ impl Status {
     }
 
     pub(crate) fn runs_at(&self, operator: &str) -> bool {
-        self.hosts().any(|host| host == operator)
+        self.hosts().any(|host| host == operator) || self.parts.iter().any(|tier| tier.runs_at(operator))
+    }
+
+    pub(crate) fn is_changing_group(&self) -> bool {
+        self.group_operation.as_ref().is_some_and(|operation| !matches!(&*operation.state, "done" | "failed"))
+    }
+
+    /// Whether its data still needs an order from the CLI.
+    pub(crate) fn is_staged(&self) -> bool {
+        self.operation.as_ref().is_some_and(|operation| operation.state == "staged")
     }
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = &str> {

@@ -4,6 +4,8 @@ mod redeploy;
 mod delete;
 mod undelete;
 mod kill_deploy;
+mod change_group;
+mod delete_group;
 pub(super) mod kill_node;
 mod await_repair;
 pub(super) mod return_node;
@@ -36,6 +38,13 @@ pub(super) const ALL: &[&dyn Operation] = &[
     &delete::Delete,
     &undelete::Undelete,
     &kill_deploy::KillDeploy,
+    &change_group::ChangeGroup::Deploy,
+    &change_group::ChangeGroup::Rollback,
+    &change_group::ChangeGroup::Secret,
+    &change_group::ChangeGroup::BrokenSecret,
+    &change_group::ChangeGroup::Configure,
+    &change_group::ChangeGroup::Restart,
+    &delete_group::DeleteGroup,
     &kill_node::KillNode,
     &await_repair::AwaitRepair,
     &return_node::ReturnNode,
@@ -70,6 +79,11 @@ pub(super) trait Operation {
 
     /// A run has a backup target only if one of its operations needs it.
     fn needs_backups(&self) -> bool {
+        false
+    }
+
+    /// A run has a group only if one of its operations needs it.
+    fn needs_group(&self) -> bool {
         false
     }
 

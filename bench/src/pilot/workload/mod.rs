@@ -8,7 +8,7 @@ pub(super) mod bucket;
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use http::Method;
 
@@ -22,6 +22,8 @@ pub(super) const LEDGER_PATH: &str = "/cgi-bin/ledger";
 pub(super) enum Kind {
     Sqlite,
     Postgres,
+    /// A compose project: an `SQLite` database behind a web tier.
+    Group,
     Bucket,
     Site,
 }
@@ -42,7 +44,7 @@ pub(super) enum Depth {
 
 impl Kind {
     pub(super) fn is_database(self) -> bool {
-        matches!(self, Self::Sqlite | Self::Postgres)
+        matches!(self, Self::Sqlite | Self::Postgres | Self::Group)
     }
 
     pub(super) fn has_data(self) -> bool {
@@ -78,6 +80,13 @@ impl Endpoint {
             Self::Bucket(bucket) => bucket.rows(edge, depth).await.map(Some),
             Self::Site { .. } => Ok(None),
         }
+    }
+
+    /// Of a group: the release, secret and setting of its web tier, and then of its database.
+    pub(super) async fn settings(&self, edge: &str) -> anyhow::Result<Vec<String>> {
+        let Self::Database { hostname } = self else { bail!("only a database has settings") };
+        let text = request(edge, hostname, Method::GET, &format!("{LEDGER_PATH}?settings")).await?;
+        Ok(text.lines().map(|line| line.trim().to_owned()).collect())
     }
 
     /// The release that answers. `None` for a bucket.

@@ -46,7 +46,8 @@ impl Project {
         let path = format!("apps/{}-v{}", self.name, self.release);
         let directory = home.join(&path);
         fs::create_dir_all(&directory)?;
-        fs::write(directory.join("bocage.toml"), self.manifest(images)?)?;
+        let file = if self.kind == Kind::Group { "compose.yaml" } else { "bocage.toml" };
+        fs::write(directory.join(file), self.manifest(images)?)?;
         if self.kind == Kind::Site {
             fs::create_dir_all(directory.join("public"))?;
             fs::write(directory.join("public/index.html"), self.release.to_string())?;
@@ -58,10 +59,40 @@ impl Project {
         let sections = match self.kind {
             Kind::Sqlite => self.database(&images.sqlite),
             Kind::Postgres => self.database(images.postgres.as_ref().context("no PostgreSQL image was built")?),
+            Kind::Group => return Ok(self.group(&images.sqlite)),
             Kind::Site => "site.path = 'public'\n".to_owned(),
             Kind::Bucket => bail!("a bucket has no manifest"),
         };
         Ok(format!("app = '{}'\n{sections}", self.name))
+    }
+
+    /// The names of its apps.
+    pub(crate) fn apps(&self) -> Vec<String> {
+        let tier = (self.kind == Kind::Group).then(|| format!("{}-web", self.name));
+        [self.name.clone()].into_iter().chain(tier).collect()
+    }
+
+    fn group(&self, image: &str) -> String {
+        let Self { name, release, .. } = self;
+        format!(
+            "name: {name}
+services:
+  db:
+    image: '{image}'
+    environment: [RELEASE={release}, JOURNAL_MODE=wal, SECRET]
+    volumes: ['data:/data']
+    healthcheck: {{ test: 'wget -qO- 127.0.0.1:8080/cgi-bin/ledger?release', interval: 30s, start_interval: 300ms, start_period: 20s }}
+    deploy: {{ resources: {{ limits: {{ memory: 128M, cpus: '0.4' }} }} }}
+  web:
+    image: '{image}'
+    environment: [RELEASE={release}, DATABASE=db, SECRET]
+    ports: [8080]
+    depends_on: [db]
+    deploy: {{ replicas: 2, resources: {{ limits: {{ memory: 64M, cpus: '0.4' }} }} }}
+volumes: {{ data: {{}} }}
+x-bocage: {{ secrets: {{ SECRET: generate }} }}
+"
+        )
     }
 
     fn database(&self, image: &str) -> String {
