@@ -88,8 +88,10 @@ impl Rollback {
         };
         let to = to.ok_or_else(|| {
             let what = format!("{} has no earlier release that started and differs from this one", self.app);
-            Failure::new(Exit::Conflict, "no-release", what)
-                .next(format!("choose one with --to, from: bocage releases {}", self.app))
+            Failure::new(Exit::Conflict, "no-release", what).next(match releases.len() {
+                1 => "deploy the version that you want".into(),
+                _ => format!("choose one with --to, from: bocage releases {}", self.app),
+            })
         })?;
         let Some(release) = releases.iter().find(|release| release.number == to) else {
             let what = format!("{} has no retained release {to}", self.app);

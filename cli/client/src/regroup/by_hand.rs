@@ -64,7 +64,9 @@ impl Plan {
             }
         }
         if problems.is_empty() {
-            problems.extend(self.discard_new_parts().await.err().map(|problem| problem.what));
+            for Owned { control, tenant, cell } in self.new_parts() {
+                problems.extend(deletion::purge(&control, &tenant, cell).await.err().map(|problem| problem.what));
+            }
         }
         match (problems.is_empty(), is_changed) {
             (false, _) => self.partly_undone(&failure, &problems.join("\n")),

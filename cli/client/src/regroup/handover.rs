@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bocage_api::{
     group_operations::{GroupOperationState, GroupOperationStatus},
+    rollout::FullStatus,
     time::wall,
     words::Code,
 };
@@ -16,7 +17,7 @@ use tokio::time::timeout;
 
 use super::{
     operation,
-    plan::{MAIN, Part, Plan, revision},
+    plan::{MAIN, Part, Plan, has_never_started, revision},
 };
 use crate::{
     authority::Owned,
@@ -80,9 +81,18 @@ impl Plan {
         Ok(true)
     }
 
-    /// Staged commands expire by themselves, and so does a new part that cannot be erased now.
+    /// Erases the new parts, unless another command has put them to use. Whatever else was staged expires.
     async fn abandon(&self, failure: Failure) -> Failure {
-        let _ = self.discard_new_parts().await;
+        let is_busy = |full: FullStatus| full.group_operation.is_some_and(|operation| !operation.has_ended());
+        let Some(main) = self.parts[MAIN].app() else { return failure };
+        for Owned { control, tenant, cell } in self.new_parts() {
+            let is_unused = |full: FullStatus| full.status.removed_ms.is_some() || has_never_started(&full);
+            if control.full_status(cell).await.is_ok_and(is_unused)
+                && !main.control.full_status(main.cell).await.is_ok_and(is_busy)
+            {
+                let _ = deletion::purge(&control, &tenant, cell).await;
+            }
+        }
         failure
     }
 

@@ -13,7 +13,7 @@ use super::plan::{Act, MAIN, NewRelease, Part, Plan, changed_meanwhile};
 use crate::{
     authority::Owned,
     billing::terms,
-    deletion, deployment,
+    deployment,
     failure::{Exit, Failure},
     group, old_nodes,
     rollout::Change,
@@ -119,12 +119,9 @@ impl Plan {
         }
     }
 
-    /// Erases the parts that this change has created.
-    pub(super) async fn discard_new_parts(&self) -> Result<(), Failure> {
-        for app in self.parts.iter().rev().filter(|part| part.member.is_none()).filter_map(Part::app) {
-            deletion::purge(&app.control, &app.tenant, app.cell).await?;
-        }
-        Ok(())
+    /// The parts that this change has created, the main app last.
+    pub(super) fn new_parts(&self) -> Vec<Owned> {
+        self.parts.iter().rev().filter(|part| part.member.is_none()).filter_map(Part::app).collect()
     }
 
     /// Gives new tiers the main app's budget, and returns what to warn of.

@@ -359,6 +359,18 @@ fn a_new_tier_starts_only_in_its_step_and_goes_with_an_undo() {
 }
 
 #[test]
+fn a_first_deploy_that_fails_in_its_tier_keeps_both_apps() {
+    let mut group = Group::new(true);
+    group.cells[MAIN] = found(&group.foundings[MAIN], true);
+    group.stage(MAIN, group.secret(MAIN, "new")).unwrap();
+    group.stage(TIER, group.secret(TIER, BROKEN)).unwrap();
+    group.begin(&Order { can_undo: false, ..group.order(Kind::Deploy, &[1, 0]) }).unwrap();
+    group.run(6);
+    assert_eq!(group.error().unwrap(), "shop-web: it did not start");
+    assert_eq!(group.values(), ["old", "old+broken"]);
+}
+
+#[test]
 fn staging_that_is_never_ordered_expires() {
     let mut group = Group::new(true);
     group.stage(MAIN, group.release(MAIN, "new")).unwrap();

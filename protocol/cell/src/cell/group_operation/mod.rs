@@ -247,12 +247,12 @@ impl Order {
         each_part(Verb::Open).chain(wait).chain(steps).chain(each_part(Verb::Commit)).collect()
     }
 
-    /// Backwards, but a new part goes only when no other sends it requests. A new main app holds the agenda.
+    /// Backwards, but a new part goes only when no other sends it requests.
     pub(super) fn agenda_of_undo(&self) -> Vec<Stop> {
         let mut parts: Vec<_> = self.changed_parts().collect();
         parts.sort_by_key(|part| {
             let is_new = self.parts[*part as usize].is_new;
-            (is_new, is_new && *part == 0, Reverse(self.steps.iter().rposition(|step| step == part)))
+            (is_new, Reverse(self.steps.iter().rposition(|step| step == part)))
         });
         parts.into_iter().map(|part| Stop { part, verb: Verb::Undo }).collect()
     }

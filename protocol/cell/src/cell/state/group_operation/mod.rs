@@ -9,7 +9,7 @@ use bocage_base::{
     id::{ContentHash, NodeId},
     refusal::Code,
 };
-use bocage_membership::identity::{PublicKey, Signed};
+use bocage_membership::identity::{PublicKey, Signed, Verified};
 
 pub(super) use self::part::Share;
 use super::{Effects, Refusal, State, TENANT_SKEW_MAX, found, leases::cut, no, rules::RULES_OF_OPERATIONS};
@@ -81,7 +81,7 @@ impl State {
                 && cells.contains(&self.cell)
                 && order.steps.iter().all(|part| (*part as usize) < order.parts.len())
         };
-        let order = signed.verify().ok().map(|verified| verified.into_inner()).filter(is_sound);
+        let order = signed.verify().ok().map(Verified::into_inner).filter(is_sound);
         order.ok_or_else(|| no(Code::Invalid, "the order is malformed, or does not name this app"))
     }
 

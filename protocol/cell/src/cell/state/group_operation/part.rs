@@ -195,7 +195,6 @@ impl State {
         let share = self.share.as_deref().filter(|share| share.is_of(signed, order) && share.expires.is_some());
         let steps_run = share.and_then(|share| Some(share.open.as_ref()?.steps_run));
         match (verb, steps_run) {
-            (Verb::Open, Some(_)) => Ok(()),
             (Verb::Open, None) => self.open_share(signed, order, part),
             (Verb::Run(step), Some(steps_run)) => {
                 let earlier = order.steps.iter().take(step as usize).filter(|other| **other == part).count();
@@ -214,8 +213,8 @@ impl State {
                 self.end_share();
                 Ok(())
             }
-            (Verb::Undo, _) if share.is_some() => self.undo_share(order.can_undo),
-            (Verb::Commit | Verb::Undo, _) => Ok(()),
+            (Verb::Undo, _) if share.is_some() => self.undo_share(order.can_undo, part == 0),
+            (Verb::Open | Verb::Commit | Verb::Undo, _) => Ok(()),
         }
     }
 
@@ -267,9 +266,10 @@ impl State {
         self.perform(index, &signed, command.action, None).map(drop)
     }
 
-    fn undo_share(&mut self, can_undo: bool) -> Result<(), Refusal> {
-        let is_new = self.share.as_ref().is_some_and(|share| share.is_new);
-        if is_new && (can_undo || self.has_never_started()) {
+    /// A new main app stays, as after any failed first deploy, because the tenant reaches its tiers through it.
+    fn undo_share(&mut self, can_undo: bool, is_main: bool) -> Result<(), Refusal> {
+        let is_new_tier = !is_main && self.share.as_ref().is_some_and(|share| share.is_new);
+        if is_new_tier && (can_undo || self.has_never_started()) {
             return self.discard_new_app();
         }
         if let Some(before) = self.savepoint_of_share().filter(|_| can_undo).cloned() {
