@@ -186,6 +186,7 @@ pub(crate) enum Verb {
     Runner(verb::runner::Runner),
     /// Create a mesh, invite operators and show their shares
     #[command(subcommand)]
+    #[cfg_attr(not(feature = "node"), command(about = "Show the operators' shares of the mesh"))]
     Mesh(verb::mesh::Mesh),
     /// Invite, suspend, hold, terminate and block tenants, and set their quotas
     #[command(subcommand)]

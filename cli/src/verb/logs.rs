@@ -87,7 +87,11 @@ impl Logs {
             Some(group) => self.read_all(&group, only.as_ref(), &sorted).await,
             None => self.read(&app, None, only.as_ref(), &sorted).await,
         };
-        sorted.borrow_mut().print();
+        let mut sorted = sorted.into_inner();
+        sorted.print();
+        if result.is_ok() && !sorted.has_printed && !at.say.is_json() {
+            at.say.step(format!("No lines. For visitors' requests: bocage logs {} --access", self.app));
+        }
         result
     }
 
@@ -153,11 +157,14 @@ impl Logs {
 struct Sorted {
     lines: Vec<(u64, String)>,
     bytes: usize,
+    has_printed: bool,
 }
 
 impl Sorted {
     fn print(&mut self) {
-        let mut lines = std::mem::take(self).lines;
+        let mut lines = std::mem::take(&mut self.lines);
+        self.bytes = 0;
+        self.has_printed |= !lines.is_empty();
         lines.sort_by_key(|(time, _)| *time);
         say::to_stdout(&lines.into_iter().map(|(_, line)| line).collect::<String>());
     }
