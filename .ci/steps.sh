@@ -68,14 +68,13 @@ step_prepare() {
 reuse_dependencies() {
     local profile
     for profile in debug release; do
-        [[ -d "$1/$profile/.fingerprint" && ! -d "$CARGO_TARGET_DIR/$profile/.fingerprint" ]] || continue
+        [[ -d "$1/$profile/build/libc" && ! -d "$CARGO_TARGET_DIR/$profile/build/libc" ]] || continue
         echo "Reusing the dependencies in $1/$profile"
         mkdir -p "$CARGO_TARGET_DIR/$profile"
         (
             cd "$1/$profile" || exit
             # Holds cargo's lock, so that no half-written file is copied. The POSIX format keeps exact timestamps.
-            flock .cargo-lock sh -c "find deps build .fingerprint -type f ! -path '*bocage*' \
-                \\( ! -path 'deps/*' -o -name 'lib*' \\) | tar --create --format=posix --files-from=-"
+            flock .cargo-lock tar --create --format=posix --exclude='build/bocage*' build
         ) | tar --extract --skip-old-files --directory="$CARGO_TARGET_DIR/$profile"
     done
 }

@@ -33,7 +33,7 @@ need() {
 
 need_compilers() {
     if ! has cargo; then
-        printf 'cargo is not on the PATH.\nInstall Rust 1.95 or newer: https://rustup.rs\n' >&2
+        printf 'cargo is not on the PATH.\nInstall Rust 1.100 or newer: https://rustup.rs\n' >&2
         return 1
     fi
     need cc:build-essential

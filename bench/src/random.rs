@@ -1,7 +1,7 @@
 //! Choices that a seed repeats.
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore as _, SeedableRng as _},
+    rand_core::{Rng as _, SeedableRng as _},
 };
 
 pub(crate) struct Random(ChaCha8Rng);

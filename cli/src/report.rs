@@ -49,7 +49,7 @@ pub(crate) fn report(failure: Failure) -> ExitCode {
 /// Reports it and ends the process.
 pub(crate) fn abort(failure: Failure) -> ! {
     let exit = failure.exit;
-    report(failure);
+    _ = report(failure);
     std::process::exit(exit as i32)
 }
 

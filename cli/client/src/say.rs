@@ -126,7 +126,7 @@ fn formatted(ms: u64, format: &str) -> String {
     let Some(at) = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()) else {
         return format!("{ms} ms");
     };
-    at.to_zoned(TimeZone::system()).strftime(format).to_string()
+    at.to_zoned_datetime(TimeZone::system()).strftime(format).to_string()
 }
 
 /// `24 hours`, `90 s`.

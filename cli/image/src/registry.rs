@@ -46,8 +46,10 @@ pub(crate) struct Registry {
 
 impl Registry {
     pub(crate) async fn connect(name: Reference, job: &Job<'_>) -> Result<Self, Error> {
+        #[expect(deprecated, reason = "the client does not link aws-lc")]
+        let provider = rustls::crypto::ring::default_provider();
         // This fails only if the process already has a provider.
-        _ = rustls::crypto::ring::default_provider().install_default();
+        _ = provider.install_default();
         let (name, protocol) =
             route(name, job.variable("BOCAGE_REGISTRY_MIRROR"), job.variable("BOCAGE_INSECURE_REGISTRIES"));
         let seconds =

@@ -92,7 +92,7 @@ pub(crate) fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let reminds = sets_backups || matches!(cli.verb, Verb::Whoami(_) | Verb::Deploy(_) | Verb::Apps(_));
     let code = dispatch(cli.verb, &at)?;
     if sets_backups {
-        wait(kit_upkeep::refresh_after_change(&at).map(Ok))?;
+        _ = wait(kit_upkeep::refresh_after_change(&at).map(Ok))?;
     }
     if reminds {
         kit_upkeep::remind(&at);

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use bocage_protocol::{manifest, placement::Job, time::Timestamp};
 use croner::{CivilDate, CivilDateTime, CivilTime, Cron, CronDateTime, CronError, Resolution, Weekday};
-use jiff::{SignedDuration, Zoned, civil::DateTime, tz::TimeZone};
+use jiff::{SignedDuration, ZonedDateTime, civil::DateTime, tz::TimeZone};
 
 /// A job's cron expression in its time zone.
 #[derive(Clone, Debug)]
@@ -26,14 +26,15 @@ impl Schedule {
     #[must_use]
     pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
         let second = jiff::Timestamp::from_second((time.0 / 1_000).try_into().ok()?).ok()?;
-        let Local(tick) = self.cron.find_next_occurrence(&Local(second.to_zoned(self.zone.clone())), false).ok()?;
+        let Local(tick) =
+            self.cron.find_next_occurrence(&Local(second.to_zoned_datetime(self.zone.clone())), false).ok()?;
         Some(Timestamp(tick.timestamp().as_millisecond().try_into().ok()?)).filter(|tick| *tick > time)
     }
 }
 
-/// croner's own adapter is for another major version of jiff.
+/// croner's own adapter is a feature, which would make the protocol's crates build jiff too.
 #[derive(Clone)]
-struct Local(Zoned);
+struct Local(ZonedDateTime);
 
 impl CronDateTime for Local {
     fn to_civil(&self) -> CivilDateTime {
@@ -54,7 +55,7 @@ impl CronDateTime for Local {
         let [month, day, hour, minute, second] = [it.month(), it.day(), it.hour(), it.minute(), it.second()]
             .map(|part| i8::try_from(part).unwrap_or(i8::MAX));
         let resolve = |wanted: DateTime| {
-            let readings = self.0.time_zone().to_ambiguous_zoned(wanted);
+            let readings = self.0.time_zone().to_ambiguous_zoned_datetime(wanted);
             Ok(match (readings.clone().earlier()?, readings.later()?) {
                 (first, _) if first.datetime() != wanted => Resolution::Gap,
                 (first, last) if first == last => Resolution::Single(Self(first)),

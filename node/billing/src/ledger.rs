@@ -133,7 +133,6 @@ impl Ledger {
         self.0.retain(|_, entry| keep(&entry.statement));
     }
 
-    #[must_use]
     pub fn entries(&self) -> impl ExactSizeIterator<Item = &Entry> {
         self.0.values()
     }

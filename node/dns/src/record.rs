@@ -96,5 +96,5 @@ fn txt(value: &str) -> Option<RData> {
         None => value.to_owned(),
     };
     let strings = if text.is_empty() { vec![&b""[..]] } else { text.as_bytes().chunks(255).collect() };
-    Some(RData::TXT(TXT::from_bytes(strings)))
+    TXT::try_new(strings.into_iter()).ok().map(RData::TXT)
 }

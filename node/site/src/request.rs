@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use http_range_header::{EndPosition, RangeUnsatisfiableError, StartPosition, parse_range_header};
+use http_range_header::{SyntacticallyCorrectRange as Requested, parse_range_header};
 use percent_encoding::percent_decode_str;
 
 use crate::Encoding;
@@ -79,16 +79,11 @@ pub fn lists_etag(line: &[u8], etag: &[u8], allow_weak: bool) -> bool {
 /// The satisfiable ranges of a `Range` header, which may be none. `None` if the header is to be ignored.
 #[must_use]
 pub fn parse_ranges(header: &str, size: u64) -> Option<Vec<Range<u64>>> {
-    let parsed = match parse_range_header(&header.to_ascii_lowercase()) {
-        Ok(parsed) if size > 0 && parsed.ranges.len() <= RANGES_MAX => parsed,
-        Err(RangeUnsatisfiableError::ZeroSuffix) if !header.contains(',') => return Some(Vec::new()),
-        _ => return None,
-    };
-    // The library's own validation rejects a suffix that is longer than the file, which HTTP allows.
-    let ranges = parsed.ranges.iter().map(|range| match (range.start, range.end) {
-        (StartPosition::FromLast(length), _) => size.saturating_sub(length)..size,
-        (StartPosition::Index(first), EndPosition::LastByte) => first..size,
-        (StartPosition::Index(first), EndPosition::Index(last)) => first..last.saturating_add(1).min(size),
+    let parsed = parse_range_header(header).ok().filter(|parsed| size > 0 && parsed.len() <= RANGES_MAX)?;
+    let ranges = parsed.into_ranges().into_iter().map(|range| match range {
+        Requested::FromLast(length) => size.saturating_sub(length)..size,
+        Requested::FromStart(first) => first..size,
+        Requested::Indexed(first, last) => first..last.saturating_add(1).min(size),
     });
     let ranges: Vec<_> = ranges.filter(|range| !range.is_empty()).collect();
     // Overlapping ranges must not multiply the response.

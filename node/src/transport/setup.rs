@@ -1,4 +1,5 @@
 //! How libp2p's swarm is put together: what it speaks, and within which bounds.
+#![expect(unreachable_code, reason = "libp2p's derive forwards the events of behaviours that have none")]
 use std::{
     io,
     net::{TcpListener, UdpSocket},

@@ -318,6 +318,7 @@ async fn what_a_guest_sends_and_is_sent_is_bounded() {
 async fn a_host_proves_who_it_is_or_hears_nothing() {
     let key = rcgen::generate_simple_self_signed(vec!["api.example.org".to_owned()]).unwrap();
     let der = key.cert.der().clone();
+    #[expect(deprecated, reason = "the provider that `bocage-tls` uses")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let secret = rustls::pki_types::PrivatePkcs8KeyDer::from(key.key_pair.serialize_der());
     let tls = rustls::ServerConfig::builder_with_provider(provider)

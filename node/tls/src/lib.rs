@@ -26,6 +26,7 @@ pub use local::LocalCa;
 pub use pem::PEM_BYTES_MAX;
 
 /// The daemon links two providers, so rustls has no default and every configuration must name one.
+#[expect(deprecated, reason = "the client does not link aws-lc")]
 static RING: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 
 fn alpn() -> Vec<Vec<u8>> {

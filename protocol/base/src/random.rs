@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng},
 };
 
 /// The seed of a node or of one of its parts.

@@ -7,7 +7,7 @@ use std::{
 
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore as _, SeedableRng as _},
+    rand_core::{Rng as _, SeedableRng as _},
 };
 
 use crate::link::Link;

@@ -38,7 +38,7 @@ pub fn parse(bytes: &[u8], function: Option<&str>) -> Result<Vec<[f64; 2]>, Stri
         let header = rows.by_ref().take(PREAMBLE_ROWS_MAX).find_map(|row| Header::of(&row.ok()?))?;
         Some((header, rows))
     };
-    let (header, rows) = [b',', b';', b'\t', b'|'].into_iter().find_map(open).ok_or(NO_HEADER)?;
+    let (header, rows) = b",;\t|".iter().copied().find_map(open).ok_or(NO_HEADER)?;
     // By the bits of the time, which sort like the numbers because none is negative.
     let mut rates = BTreeMap::new();
     for row in rows {

@@ -1,5 +1,4 @@
 //! Faults do what the scenario says, however they overlap, and results say what they did.
-#![expect(clippy::float_cmp, reason = "rows count nodes in floats, which are exact for that")]
 use bocage_protocol::node::Node;
 use bocage_simulator::{Options, Property, Scenario, View, measure, replay_run, results::Row, run};
 

@@ -121,6 +121,7 @@ fn ranges<T: Copy>(bases: &[Span], batches: &[(Span, T)]) -> Vec<RangeInclusive<
 }
 
 #[cfg(test)]
+#[expect(clippy::single_range_in_vec_init, reason = "these are lists of ranges")]
 mod tests {
     use super::*;
 

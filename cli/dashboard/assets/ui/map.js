@@ -4,12 +4,14 @@ import { useSize } from '../lib/hooks.js';
 
 let download;
 
+const px = (length) => `${length}px`;
+
 const marker = ({ x, y, label, site, detail, tone }) => html`
-  <span class="marker ${tone}" title="${site}: ${detail}" style=${{ left: x, top: y }} />
+  <span class="marker ${tone}" title="${site}: ${detail}" style=${{ left: px(x), top: px(y) }} />
   ${
     label &&
     html`
-    <span class="map-label" style=${{ left: label.x, top: label.y, width: label.width }}>
+    <span class="map-label" style=${{ left: px(label.x), top: px(label.y), width: px(label.width) }}>
       <strong>${site}</strong><small>${detail}</small>
     </span>`
   }`;

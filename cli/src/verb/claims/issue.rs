@@ -16,7 +16,7 @@ use bocage_protocol::{
     time::Timestamp,
 };
 use clap::{ArgGroup, Args};
-use jiff::{Span, Zoned, civil::DateTime, tz::TimeZone};
+use jiff::{Span, ZonedDateTime, civil::DateTime, tz::TimeZone};
 
 use super::publish::Publisher;
 use crate::{
@@ -104,7 +104,7 @@ fn expiry(text: &str) -> Result<Timestamp, &'static str> {
     // A calendar span covers years and months, which other durations do not have.
     let instant = (text.parse::<jiff::Timestamp>())
         .or_else(|_| TimeZone::UTC.to_timestamp(text.parse::<DateTime>()?))
-        .or_else(|_| Zoned::now().checked_add(text.parse::<Span>()?).map(|end| end.timestamp()));
+        .or_else(|_| ZonedDateTime::now().checked_add(text.parse::<Span>()?).map(|end| end.timestamp()));
     let expires = match (quantity::duration(text), instant) {
         (Ok(duration), _) => now + duration,
         (_, Ok(instant)) => Timestamp(instant.as_millisecond().try_into().unwrap_or(0)),

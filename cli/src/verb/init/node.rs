@@ -68,7 +68,7 @@ pub(super) fn tools(code: Code, package: &Value) -> Tools {
     };
     let pin = pinned(code, &[".nvmrc", ".node-version"]);
     let wanted = pin.as_deref().or_else(|| package["engines"]["node"].as_str()).unwrap_or_default();
-    Tools { version: version(wanted, 1, "24"), setup, install }
+    Tools { version: version(wanted, 1, "26"), setup, install }
 }
 
 fn start(code: Code, package: &Value) -> Option<String> {

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use bocage_protocol::quantity;
-use jiff::{Timestamp, ToSpan as _, Zoned, civil};
+use jiff::{Timestamp, ToSpan as _, ZonedDateTime, civil};
 
 /// Milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default)]
@@ -13,14 +13,14 @@ impl FromStr for Since {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let time = parse(text.trim(), &Zoned::now())
+        let time = parse(text.trim(), &ZonedDateTime::now())
             .ok_or("use a duration such as 10m or 2d, or a time such as 02:14, 2027-03-10 or 2027-03-10T02:14:00Z")?;
         Ok(Self(time.as_millisecond().try_into().unwrap_or(0)))
     }
 }
 
 /// A time without a zone is local, and one without a date is its last occurrence.
-fn parse(text: &str, now: &Zoned) -> Option<Timestamp> {
+fn parse(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
     if let Ok(ago) = quantity::duration(text.trim_end_matches(" ago")) {
         return now.timestamp().saturating_sub(ago).ok();
     }
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn durations_and_times_are_read_as_people_type_them() {
-        let now: Zoned = "2027-03-10T12:00+01:00[+01:00]".parse().unwrap();
+        let now: ZonedDateTime = "2027-03-10T12:00+01:00[+01:00]".parse().unwrap();
         for (text, utc) in [
             ("10m", "10T10:50"),
             ("2 hours ago", "10T09:00"),

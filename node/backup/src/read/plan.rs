@@ -142,7 +142,6 @@ impl ReadPlan {
     }
 
     /// Yields only authenticated bytes. [`Error::find`] recovers the cause from an `io::Error`.
-    #[must_use]
     pub fn read(self, client: reqwest::Client) -> BoxStream<'static, io::Result<Bytes>> {
         self.read_with(move |url, object, range| {
             let client = client.clone();

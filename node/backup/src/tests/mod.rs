@@ -142,6 +142,7 @@ fn connect(url: &str, variables: &str) -> Repository {
 
 /// It resolves the names that tests use to loopback.
 fn http_client() -> reqwest::Client {
+    #[expect(deprecated, reason = "the provider that `bocage-tls` uses")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut client =
         reqwest::Client::builder().no_proxy().tls_certs_only([]).redirect(reqwest::redirect::Policy::none());

@@ -14,7 +14,7 @@ use std::{
 };
 
 use fuser::{
-    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, Owner, ReplyAttr, ReplyCreate, ReplyEmpty,
+    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, Mode, Owner, ReplyAttr, ReplyCreate, ReplyEmpty,
     ReplyEntry, ReplyXattr,
 };
 use rustix::io::{Errno, Result};
@@ -63,8 +63,8 @@ impl Handler {
         host.saturating_sub(self.id_base)
     }
 
-    fn new_inode(&self, kind: Kind, mode: u32, owner: Owner) -> Inode {
-        Inode::new(kind, mode, self.stored_id(owner.uid), self.stored_id(owner.gid))
+    fn new_inode(&self, kind: Kind, mode: Mode, owner: Owner) -> Inode {
+        Inode::new(kind, mode.bits().into(), self.stored_id(owner.uid), self.stored_id(owner.gid))
     }
 
     fn attributes(&self, number: u64, inode: &Inode) -> FileAttr {

@@ -1,11 +1,12 @@
 //! One method for each request that the kernel sends. The defaults of `fuser` log, which these threads must not.
-use std::{ffi::OsStr, io, os::unix::ffi::OsStrExt, path::Path, time::SystemTime};
+use std::{ffi::OsStr, io, os::unix::ffi::OsStrExt, path::Path};
 
 use fuser::{
-    BsdFileFlags, CopyFileRangeFlags, FileHandle, FileType, Filesystem, INodeNo, InitFlags, IoctlFlags, KernelConfig,
-    LockOwner, OpenFlags, Owner, PollEvents, PollFlags, PollNotifier, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyPoll, ReplyStatfs, ReplyStatx,
-    ReplyWrite, ReplyXattr, Request, RequestId, StatxMask, TimeOrNow, WriteFlags,
+    CopyFileRangeFlags, FallocateFlags, FileHandle, FileType, Filesystem, INodeNo, InitFlags, IoctlFlags, KernelConfig,
+    LockOwner, Mode, OpenFlags, Owner, PollEvents, PollNotifier, RenameFlags, ReplyAttr, ReplyCopyFileRange,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyPoll,
+    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, RequestId, SecurityContext, SetAttr, StatxMask,
+    TimeOrNow, Whence, WriteFlags, XattrFlags,
 };
 use rustix::io::Errno;
 
@@ -23,6 +24,8 @@ impl Filesystem for Handler {
         let _ = config.add_capabilities(InitFlags::FUSE_CACHE_SYMLINKS);
         // Otherwise the kernel asks for `security.capability` before every write. Clearing set-id bits becomes our job.
         let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        // It would turn a short direct write into `EIO`, and reorder the parts of a large one.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         config.set_max_write(WRITE_BYTES_MAX).map(drop).or(Err(Errno::INVAL.into()))
     }
 
@@ -48,32 +51,23 @@ impl Filesystem for Handler {
         &self,
         _: &Request,
         number: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         clears_set_id: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { mode, uid, gid, size, atime: accessed, mtime: modified, .. } = changes;
         let time = |time| match time {
             TimeOrNow::SpecificTime(time) => Time::from(time),
             TimeOrNow::Now => Time::now(),
         };
         // The kernel sends no field where it would have cleared the bits itself, as before `fallocate`.
-        let is_bare = mode.or(uid).or(gid).is_none() && size.is_none() && accessed.or(modified).is_none();
+        let is_bare = mode.is_none() && uid.or(gid).is_none() && size.is_none() && accessed.or(modified).is_none();
         let change = |inode: &mut Inode| {
             if clears_set_id || is_bare {
                 inode.mode = inode.unprivileged_mode();
             }
-            inode.mode = mode.map_or(inode.mode, |mode| (mode & 0o7777) as u16);
+            inode.mode = mode.map_or(inode.mode, |mode| mode.bits());
             inode.uid = uid.map_or(inode.uid, |uid| self.stored_id(uid));
             inode.gid = gid.map_or(inode.gid, |gid| self.stored_id(gid));
             inode.accessed = accessed.map_or(inode.accessed, time);
@@ -94,28 +88,51 @@ impl Filesystem for Handler {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         _: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let kind = match mode & libc::S_IFMT {
-            libc::S_IFREG => Ok(Kind::File),
-            libc::S_IFIFO => Ok(Kind::Fifo),
-            libc::S_IFSOCK => Ok(Kind::Socket),
+        let kind = match kind {
+            FileType::RegularFile => Ok(Kind::File),
+            FileType::NamedPipe => Ok(Kind::Fifo),
+            FileType::Socket => Ok(Kind::Socket),
             _ => Err(Errno::PERM),
         };
         reply_entry(reply, kind.and_then(|kind| self.make(parent, name, &self.new_inode(kind, mode, owner))));
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, owner: Owner, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _: Mode,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         reply_entry(reply, self.make(parent, name, &self.new_inode(Kind::Directory, mode, owner)));
     }
 
-    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, owner: Owner, reply: ReplyEntry) {
-        let inode =
-            Inode { target: Data::copy(target.as_os_str().as_bytes()), ..self.new_inode(Kind::Symlink, 0o777, owner) };
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let inode = Inode {
+            target: Data::copy(target.as_os_str().as_bytes()),
+            ..self.new_inode(Kind::Symlink, Mode::from_bits_retain(0o777), owner)
+        };
         reply_entry(reply, self.make(parent, name, &inode));
     }
 
@@ -124,11 +141,12 @@ impl Filesystem for Handler {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         reply_created(reply, self.make(parent, name, &self.new_inode(Kind::File, mode, owner)));
@@ -138,11 +156,12 @@ impl Filesystem for Handler {
         &self,
         _: &Request,
         parent: INodeNo,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let created = self.allocate(|fs| {
@@ -201,7 +220,7 @@ impl Filesystem for Handler {
     }
 
     /// The kernel falls back to `getattr`.
-    fn statx(&self, _: &Request, _: INodeNo, _: Option<FileHandle>, _: u32, _: StatxMask, reply: ReplyStatx) {
+    fn statx(&self, _: &Request, _: INodeNo, _: Option<FileHandle>, _: StatxMask, reply: ReplyStatx) {
         reply.error(errno(Errno::NOSYS));
     }
 
@@ -209,16 +228,7 @@ impl Filesystem for Handler {
         Err(errno(Errno::NOSYS))
     }
 
-    fn poll(
-        &self,
-        _: &Request,
-        _: INodeNo,
-        _: FileHandle,
-        _: PollNotifier,
-        _: PollEvents,
-        _: PollFlags,
-        reply: ReplyPoll,
-    ) {
+    fn poll(&self, _: &Request, _: INodeNo, _: FileHandle, _: PollEvents, _: Option<PollNotifier>, reply: ReplyPoll) {
         reply.error(errno(Errno::NOSYS));
     }
 
@@ -234,7 +244,7 @@ impl Filesystem for Handler {
         _: u64,
         _: u64,
         _: CopyFileRangeFlags,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         reply.error(errno(Errno::NOSYS));
     }
@@ -270,25 +280,25 @@ impl Filesystem for Handler {
         number: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        finish(reply, self.allocate(|fs| fs.set_xattr(number.0, name.as_bytes(), value, flags)));
+        finish(reply, self.allocate(|fs| fs.set_xattr(number.0, name.as_bytes(), value, flags.bits())));
     }
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         finish(reply, self.fs().and_then(|mut fs| fs.remove_xattr(number.0, name.as_bytes())));
     }
 
-    fn lseek(&self, _: &Request, number: INodeNo, _: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
+    fn lseek(&self, _: &Request, number: INodeNo, _: FileHandle, offset: u64, whence: Whence, reply: ReplyLseek) {
         let found = self.fs().and_then(|fs| match whence {
-            libc::SEEK_DATA => fs.next_data(number.0, offset.cast_unsigned()),
-            libc::SEEK_HOLE => fs.next_hole(number.0, offset.cast_unsigned()),
-            _ => Err(Errno::INVAL),
+            Whence::Data => fs.next_data(number.0, offset),
+            Whence::Hole => fs.next_hole(number.0, offset),
         });
         match found {
-            Ok(offset) => reply.offset(offset.cast_signed()),
+            Ok(offset) => reply.offset(offset),
             Err(error) => reply.error(errno(error)),
         }
     }
@@ -336,9 +346,10 @@ impl Filesystem for Handler {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        flags: FallocateFlags,
         reply: ReplyEmpty,
     ) {
+        let mode = flags.bits();
         let reserve = |fs: &mut Fs| fs.reserve(number.0, offset, length, mode & libc::FALLOC_FL_KEEP_SIZE != 0);
         let result = self.allocate(|fs| match mode & !libc::FALLOC_FL_KEEP_SIZE {
             0 => reserve(fs),

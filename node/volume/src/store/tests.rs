@@ -3,7 +3,7 @@ use std::{os::unix::fs::FileExt, sync::mpsc};
 use raft::eraftpb::{Entry, HardState};
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng},
 };
 
 use super::{wal::Wal, *};

@@ -9,7 +9,7 @@ use std::{
 
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng},
 };
 use rustix::fs::{
     Advice, AtFlags, CWD, FallocateFlags, RenameFlags, fadvise, fallocate, linkat, renameat_with, statvfs,

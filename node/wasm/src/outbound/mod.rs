@@ -31,7 +31,7 @@ use bocage_protocol::outbound::{self, Destination, Scheme};
 use rustls::{ClientConfig, RootCertStore, crypto::ring, pki_types::ServerName};
 use tokio::{net::TcpStream, sync::Semaphore, time::timeout};
 use tokio_rustls::TlsConnector;
-use wasmtime_wasi_http::{DEFAULT_FORBIDDEN_HEADERS, Error as HttpError, RequestOptions, WasiBody, WasiHttpHooks};
+use wasmtime_wasi_http::{Error as HttpError, RequestOptions, WasiBody, WasiHttpHooks};
 
 use self::{budget::Budget, idle::Idle, refused::Refused};
 use super::app::App;
@@ -94,7 +94,9 @@ impl Gate {
     /// `roots`: who may vouch for a host; `None`: whom Mozilla trusts.
     pub(super) fn new(network: Arc<dyn Network>, roots: Option<RootCertStore>) -> Self {
         let roots = roots.unwrap_or_else(|| webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
-        let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        #[expect(deprecated, reason = "the provider that `bocage-tls` uses")]
+        let provider = Arc::new(ring::default_provider());
+        let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("ring speaks TLS 1.2 and 1.3")
             .with_root_certificates(roots)
@@ -291,10 +293,6 @@ async fn judged(
 }
 
 impl WasiHttpHooks for Outbound {
-    fn is_forbidden_header(&mut self, name: &http::HeaderName) -> bool {
-        DEFAULT_FORBIDDEN_HEADERS.contains(name)
-    }
-
     fn is_supported_scheme(&mut self, _: &http::uri::Scheme) -> bool {
         // Those that are not are refused below, with a line in the log.
         true

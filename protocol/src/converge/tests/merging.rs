@@ -321,8 +321,8 @@ fn whoever_missed_a_forgotten_deletion_begins_anew_and_keeps_what_only_it_wrote(
     let other = Write::Set { store: STORE.to_owned(), key: "own".to_owned(), value: "kept".into() };
     copies.write(2, other).unwrap();
     let seen = seen_by_all(&copies.stores[..2]);
-    for at in 0..2 {
-        copies.stores[at].forget(&seen);
+    for store in &mut copies.stores[..2] {
+        store.forget(&seen);
     }
     assert!(!copies.stores[2].head.seen.covers(&copies.stores[0].head.forgotten));
     let theirs = copies.stores[0].head.seen.clone();

@@ -8,7 +8,7 @@ use std::{
 use raft::eraftpb::HardState;
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng},
 };
 
 use super::{
