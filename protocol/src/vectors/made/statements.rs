@@ -11,12 +11,13 @@ use crate::{
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
         AppClaim, Base, Carried, Command, DataKey, Delegation, HostAction, HostReport, InstanceState, Missed, Recovery,
-        Rewrap, Role, SetBack, State, Support, Wrapping, billing, contract, fixture,
+        Rewrap, Role, SetBack, State, Support, Wrapping, billing, contract, fixture, rollout::Revision,
     },
     claims::{Attestation, Fact, Publication},
     codec,
     id::{ContentHash, ReplicaId},
     identity::{FOR_EVER, Keypair, Lineage, NodeCertificate, Ruling, Signed, Statement},
+    internal::group_operation,
     reach::Alive,
     vectors::read::Countersignature,
 };
@@ -61,6 +62,7 @@ pub(super) fn statements() -> Value {
     add_contracts(&mut list, &founding, &state);
     add_attestations(&mut list, &founding, &state);
     add_claims(&mut list, host);
+    add_group_order(&mut list, &founding, &state);
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);
@@ -127,6 +129,27 @@ pub(super) fn statements() -> Value {
                   statement of another kind); malformed (it does not decode).",
         "statements": list,
     })
+}
+
+fn add_group_order(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {
+    let main = group_operation::Participant {
+        cell: state.cell(),
+        name: state.app().into(),
+        revision: Revision::new(1, 0),
+        is_new: false,
+        is_surplus: false,
+    };
+    let order = group_operation::Order {
+        id: ContentHash::of(b"operation"),
+        kind: group_operation::Kind::Deploy,
+        issued: NOW,
+        parts: vec![main],
+        steps: vec![0],
+        drivers: founding.voters.iter().map(fixture::Host::node).collect(),
+        can_undo: true,
+        replaces: None,
+    };
+    add(list, &Signed::seal(&founding.tenant.keys, &order));
 }
 
 fn add_claims(list: &mut Vec<Value>, publisher: &fixture::Host) {
