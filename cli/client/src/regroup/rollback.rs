@@ -33,7 +33,9 @@ impl Group {
         let earlier = self.main.releases.iter().rfind(|it| Some(it.number) <= before && !it.record.is_bridge);
         // The resize of a volume, for example, is a release of the main app alone.
         let is_own = |it: &&Retained| record.tiers.is_empty() || (it.record == *record && self.lag().is_none());
-        earlier.filter(is_own).map(|it| it.number).or(record.previous)
+        // A restored app's record still names a release of the app that it was copied from.
+        let previous = record.previous.filter(|previous| *previous < current.number);
+        earlier.filter(is_own).map(|it| it.number).or(previous)
     }
 
     /// Whether the main app's release before the current one never reached all parts.

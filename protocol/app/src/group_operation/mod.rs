@@ -2,6 +2,7 @@
 //!
 //! Visits can be repeated, and reports name the agenda that they are about, so several nodes may drive at once.
 
+mod stragglers;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use bocage_cell::{
     },
 };
 
+use self::stragglers::Stragglers;
 use crate::{Action, Bug, Controller, RETRY, Record as _, View, record::record};
 
 /// A part that has not answered for this long fails the operation, or is visited again after the others.
@@ -68,6 +70,7 @@ struct Turn {
     last_placed: Instant,
     next_errand: Instant,
     is_accepted: bool,
+    stragglers: Stragglers,
     finding: Option<Finding>,
 }
 
@@ -139,8 +142,17 @@ impl Conductor {
 }
 
 impl Turn {
-    const fn new(of: (ContentHash, u32), now: Instant) -> Self {
-        Self { of, since: now, last_answer: now, last_placed: now, next_errand: now, is_accepted: false, finding: None }
+    fn new(of: (ContentHash, u32), now: Instant) -> Self {
+        Self {
+            of,
+            since: now,
+            last_answer: now,
+            last_placed: now,
+            next_errand: now,
+            is_accepted: false,
+            stragglers: Stragglers::default(),
+            finding: None,
+        }
     }
 
     fn hear(&mut self, order: &Order, stop: Stop, answer: ErrandResult, now: Instant) {
@@ -173,7 +185,7 @@ impl Turn {
             self.last_placed = now;
         }
         let error = match Part::of(app).filter(|part| part.operation == order.id).map(|part| part.progress) {
-            Some(Progress::Settled) => return Some(Finding::Passed),
+            Some(Progress::Settled) => return self.stragglers.judge(app, now),
             Some(Progress::Failed) => "it did not start",
             None => "another command has changed the app meanwhile",
             Some(Progress::Starting) if now.since(self.last_placed) >= UNPLACED_MAX => "no node can run an instance",
