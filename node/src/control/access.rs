@@ -72,6 +72,7 @@ pub(crate) fn endpoint(control: Shared, services: &super::Services) -> Unnamed {
 }
 
 /// Decides on a signed request before its body is read. Also returns the token that signed it.
+#[allow(clippy::result_large_err, reason = "the response is sent at once")]
 pub(super) async fn admit(control: &Control, via: Via, parts: &Parts) -> Result<(Announced, Option<Token>), Response> {
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let checked = control.door.check_via(via, control.me, parts, time::trusted(), &control.node.keyring());
