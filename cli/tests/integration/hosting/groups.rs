@@ -108,10 +108,13 @@ fn an_app_keeps_its_data_and_url_when_it_gets_replicas_and_when_it_loses_them() 
 fn a_failed_or_interrupted_deploy_leads_back_to_the_old_release() {
     let mesh = shop();
     let host = mesh.live("bocage deploy");
+    let plan: Value = serde_json::from_str(&mesh.sh("WEB=2 bocage plan -o json")).unwrap();
+    assert_eq!([&plan["restarts"]["keep_running"][0], &plan["restarts"]["start_beside"][0]], ["store", "web"]);
     // A restart would lose this file.
     mesh.sh("bocage exec shop -s store -- touch /tmp/a; WEB=2 bocage deploy; bocage exec shop -s store -- ls /tmp/a");
 
-    mesh.tries("STORE=3 BEFORE=false bocage deploy").failed(7, &["shop-web", "All of shop is back on release 2"]);
+    let said = ["shop-web: the new release did not start", "All of shop is back on release 2"];
+    mesh.tries("STORE=3 BEFORE=false bocage deploy").failed(7, &said);
     assert_eq!(store_version(&mesh), "1");
     let releases = mesh.ask("releases shop");
     assert_eq!(texts(&releases[1]["changes"], "setting"), ["content", "content of shop-web"]);
@@ -184,7 +187,7 @@ fn a_change_ends_although_its_command_and_the_main_apps_node_are_gone() {
     let host = mesh.live("bocage deploy");
     mesh.await_three_copies("shop");
     mesh.sh("echo 1 | bocage secrets set shop OTHER; STORE=2 BEFORE=false bocage deploy --no-wait");
-    mesh.await_output("bocage events shop", "The deploy is incomplete: shop-web: it did not start");
+    mesh.await_output("bocage events shop", "The deploy failed: shop-web: it did not start");
     assert_eq!(store_version(&mesh), "1");
 
     // Node 0 is the CLI's.
@@ -194,6 +197,32 @@ fn a_change_ends_although_its_command_and_the_main_apps_node_are_gone() {
     mesh.burn(victim);
     mesh.await_page(0, &host, "/", "3 3");
     within(PATIENCE, "the operation is done", || mesh.ask("status shop")["group_operation"]["state"] == "done");
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_deploy_waits_for_every_replica_and_is_undone_if_the_last_one_crashes() {
+    // With more nodes than voters, the main app's leader may see only what the tier shows to all.
+    let (image, mesh) = (image("busybox"), Demo::isolated(5));
+    mesh.has("compose.yaml", SHOP.replace("$IMAGE", &image));
+    mesh.live("bocage deploy");
+    let releases = || -> Vec<_> {
+        let status = mesh.ask("status shop-web");
+        let serving = status["instances"].as_array().unwrap().iter().filter(|it| it["state"] == "running");
+        serving.map(|it| it["release"].as_u64().unwrap()).collect()
+    };
+    within(PATIENCE, "both replicas serve", || releases() == [1, 1]);
+    let last = mesh.sh("bocage exec shop -- hostname");
+    let only_there = |command| format!("BEFORE='if [ `hostname` = {} ]; then {command}; fi'", last.trim());
+
+    mesh.sh(&format!("WEB=2 {} bocage deploy", only_there("sleep 15")));
+    assert_eq!(releases(), [2, 2]);
+
+    mesh.tries(&format!("STORE=3 WEB=3 {} bocage deploy", only_there("sleep 5; false")))
+        .failed(7, &["shop-web", "All of shop is back on release 2"]);
+    assert_eq!(store_version(&mesh), "1");
+    within(PATIENCE, "both replicas are back", || releases() == [4, 4]);
+    assert!(mesh.sh("bocage exec shop -- cat /www/index.html").starts_with('2'));
 }
 
 #[test]
@@ -238,6 +267,7 @@ fn commands_treat_a_group_as_one_app() {
     within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
     mesh.ask("undelete shop");
     mesh.await_page(0, &host, "/", "2 1");
+    mesh.attempt("rollback shop").failed(4, &["no earlier release"]);
     mesh.sh("WEB=3 bocage deploy; bocage rollback shop");
     mesh.await_page(0, &host, "/", "2 1");
 }

@@ -2,7 +2,6 @@
 //!
 //! Visits can be repeated, and reports name the agenda that they are about, so several nodes may drive at once.
 
-mod stragglers;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +20,6 @@ use bocage_cell::{
     },
 };
 
-use self::stragglers::Stragglers;
 use crate::{Action, Bug, Controller, RETRY, Record as _, View, record::record};
 
 /// A part that has not answered for this long fails the operation, or is visited again after the others.
@@ -30,6 +28,8 @@ const SILENCE_MAX: Duration = Duration::from_mins(1);
 const UNPLACED_MAX: Duration = Duration::from_secs(90);
 /// A container app's own start timeout usually ends a step before this.
 const STEP_MAX: Duration = Duration::from_hours(2);
+/// A step passes without a part's remaining instances if none of them has been updated for this long.
+const STRAGGLING_MAX: Duration = Duration::from_mins(10);
 /// The pause between two looks at a part grows from the first of these to the second.
 const LOOK: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 /// No wait for an expiry is longer, because the clock can be set.
@@ -70,7 +70,8 @@ struct Turn {
     last_placed: Instant,
     next_errand: Instant,
     is_accepted: bool,
-    stragglers: Stragglers,
+    /// The lowest count of the part's stragglers, and when it was first seen.
+    fewest_stragglers: Option<(u32, Instant)>,
     finding: Option<Finding>,
 }
 
@@ -142,7 +143,7 @@ impl Conductor {
 }
 
 impl Turn {
-    fn new(of: (ContentHash, u32), now: Instant) -> Self {
+    const fn new(of: (ContentHash, u32), now: Instant) -> Self {
         Self {
             of,
             since: now,
@@ -150,7 +151,7 @@ impl Turn {
             last_placed: now,
             next_errand: now,
             is_accepted: false,
-            stragglers: Stragglers::default(),
+            fewest_stragglers: None,
             finding: None,
         }
     }
@@ -184,8 +185,10 @@ impl Turn {
         if app.leases.iter().any(|lease| !matches!(lease.state, InstanceState::Failed(_))) {
             self.last_placed = now;
         }
-        let error = match Part::of(app).filter(|part| part.operation == order.id).map(|part| part.progress) {
-            Some(Progress::Settled) => return self.stragglers.judge(app, now),
+        let part = Part::of(app).filter(|part| part.operation == order.id);
+        let stragglers = part.as_ref().map_or(0, |part| part.stragglers);
+        let error = match part.map(|part| part.progress) {
+            Some(Progress::Settled) => return (!self.waits_for(stragglers, now)).then_some(Finding::Passed),
             Some(Progress::Failed) => "it did not start",
             None => "another command has changed the app meanwhile",
             Some(Progress::Starting) if now.since(self.last_placed) >= UNPLACED_MAX => "no node can run an instance",
@@ -193,6 +196,12 @@ impl Turn {
             Some(Progress::Starting) => return None,
         };
         Some(Finding::Failed(error.into()))
+    }
+
+    fn waits_for(&mut self, stragglers: u32, now: Instant) -> bool {
+        self.fewest_stragglers.take_if(|(fewest, _)| stragglers < *fewest);
+        let (_, since) = *self.fewest_stragglers.get_or_insert((stragglers, now));
+        stragglers > 0 && now.since(since) < STRAGGLING_MAX
     }
 }
 

@@ -51,6 +51,7 @@ impl Group {
         for (founding, name) in foundings.iter_mut().zip(["shop", "shop-web"]) {
             (founding.release.app, founding.release.env) = (name.into(), vec![("V".into(), "old".into())]);
         }
+        foundings[TIER].instances = hosts[3..5].to_vec();
         let cells = vec![found(&foundings[MAIN], false), found(&foundings[TIER], is_tier_new)];
         let (signer, rng) = (foundings[MAIN].tenant.keys.clone(), Seed([0; 32]).rng());
         let conductors = vec![Conductor::default(), Conductor::default()];
@@ -162,6 +163,13 @@ impl Group {
     fn error(&self) -> Option<String> {
         assert_eq!(self.operation().next(), None, "it has ended");
         self.operation().failure.map(|failure| failure.error)
+    }
+
+    /// One of the tier's two replicas renews its lease.
+    fn serve(&mut self, replica: usize, release: u64, stuck: Option<&str>) {
+        self.ops += 1;
+        let renewal = self.foundings[TIER].instances[replica].serving(&self.cells[TIER], self.ops, release, stuck);
+        self.apply(TIER, renewal).unwrap();
     }
 
     fn run(&mut self, seconds: u64) {
@@ -282,6 +290,35 @@ fn an_open_part_refuses_other_changes_by_name_until_it_is_cancelled() {
     assert_eq!((group.values(), group.error().unwrap()), (vec!["old".into(); 2], "it was cancelled".into()));
     assert_eq!(group.cells[TIER].policy().scale.max, 4, "the scale that the tenant has set stays");
     group.sign(TIER, Intent::default(), group.release(TIER, "other")).unwrap();
+}
+
+#[test]
+fn a_step_waits_for_the_second_replica() {
+    type Then = fn(&mut Group);
+    let crashes_unseen: Then = |group| {
+        group.serve(1, 1, Some("it exited"));
+        group.serve(1, 1, None);
+    };
+    let cases: [(&str, Then, [&str; 2]); 3] = [
+        ("it follows", |group| group.serve(1, 2, None), ["new", HANGING]),
+        ("it never does", |group| group.run(STRAGGLING_MAX.as_secs()), ["new", HANGING]),
+        ("it crashes between two looks", crashes_unseen, ["old", "old"]),
+    ];
+    for (case, then, expected) in cases {
+        let mut group = Group::new(false);
+        group.serve(0, 1, None);
+        group.serve(1, 1, None);
+        group.change(Kind::Deploy, HANGING);
+        group.run(5);
+        group.serve(0, 2, None);
+        group.run(30);
+        assert!(group.operation().next().is_some(), "{case}");
+        then(&mut group);
+        group.run(5);
+        assert_eq!(group.values(), expected, "{case}");
+        assert_eq!(group.operation().failure.is_some(), expected == ["old", "old"], "{case}");
+        assert!(expected == ["old", "old"] || group.operation().next().is_none(), "{case}");
+    }
 }
 
 #[test]

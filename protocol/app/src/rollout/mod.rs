@@ -121,7 +121,7 @@ pub fn is_unobservable(app: &Description, rollout: &Rollout) -> bool {
 }
 
 /// Those that can still start the release.
-pub(crate) fn leases(app: &Description) -> impl Iterator<Item = &LeaseInfo> {
+fn leases(app: &Description) -> impl Iterator<Item = &LeaseInfo> {
     let is_lost = |lease: &LeaseInfo| app.history().is_some_and(|head| head.unreachable.contains(&lease.node));
     app.leases.iter().filter(move |lease| lease.retired.is_none() && !is_lost(lease))
 }

@@ -40,6 +40,9 @@ pub struct Part {
     /// What its staged releases name. The app's nodes keep it.
     #[n(3)]
     pub contents: Vec<ContentHash>,
+    /// How many instances still serve an earlier revision, although one has started this.
+    #[n(4)]
+    pub stragglers: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

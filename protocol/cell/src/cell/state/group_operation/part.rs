@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 
 use super::{busy, moved_on};
 use crate::cell::{
-    HostReport, Outcome, Receipt, TenantAction, TenantCommand,
+    HostReport, LeaseInfo, Outcome, Receipt, TenantAction, TenantCommand,
     group_operation::{Kind, Order, Part, Progress, STAGING_LASTS, Staging, Verb, Visit},
     operation::{ORDER_BYTES_MAX, ORDER_LASTS},
     rollout::{Intent, Phase, Revision},
@@ -47,6 +47,9 @@ pub(in crate::cell::state) struct Share {
     /// The last step changed the secrets of an app that was not running, so no start can confirm it.
     #[n(7)]
     is_untested: bool,
+    /// The last revision that one instance started, and another failed to.
+    #[n(8)]
+    half_started: Option<Revision>,
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -87,6 +90,7 @@ impl State {
             open: None,
             revision: self.revision(),
             is_untested: false,
+            half_started: None,
         }
     }
 
@@ -302,7 +306,7 @@ impl State {
         let is_current = share.revision == self.revision() && self.removed.is_none();
         let is_meant_to_run = self.policy.scale.min > 0 || (self.policy.scale.max > 0 && self.scaling.is_some());
         let progress = match self.rollout_phase() {
-            _ if !is_current => Progress::Failed,
+            _ if !is_current || share.half_started == Some(share.revision) => Progress::Failed,
             _ if share.is_untested || !is_meant_to_run => Progress::Settled,
             Some(Phase::Failed(_)) => Progress::Failed,
             Some(Phase::Staged | Phase::Starting) => Progress::Starting,
@@ -313,7 +317,19 @@ impl State {
             _ => None,
         };
         let contents = share.commands.iter().filter_map(content).collect();
-        Some(Part { operation: share.operation, progress, expires: share.expires, contents })
+        // A share that has ended stays published, and should not change with every later rollout.
+        let stragglers = share.expires.map_or(0, |_| self.stragglers().count().try_into().unwrap_or(u32::MAX));
+        Some(Part { operation: share.operation, progress, expires: share.expires, contents, stragglers })
+    }
+
+    /// The cell soon retires an instance that has failed to update, so the driver might never see that one.
+    pub(in crate::cell::state) fn note_stuck_stragglers(&mut self) {
+        let is_stuck = |lease: &LeaseInfo| lease.served.as_ref().is_some_and(|served| served.stuck.is_some());
+        let has_run = self.share.as_ref().and_then(|share| share.open.as_ref()).is_some_and(|open| open.steps_run > 0);
+        let failed = (has_run && self.stragglers().any(is_stuck)).then(|| self.revision());
+        if let Some(share) = self.share.as_mut().filter(|_| failed.is_some()) {
+            share.half_started = failed;
+        }
     }
 }
 

@@ -76,6 +76,13 @@ impl State {
             rollouts.succeed();
         }
         self.follow_rate();
+        self.note_stuck_stragglers();
+    }
+
+    /// The instances that serve an earlier revision, once another has started the current one.
+    pub(super) fn stragglers(&self) -> impl Iterator<Item = &LeaseInfo> {
+        let rollouts = self.rollouts.as_ref().filter(|it| it.current.phase == Phase::Healthy);
+        self.leases.iter().filter(move |lease| rollouts.is_some_and(|rollouts| rollouts.is_behind(lease)))
     }
 
     /// The releases that a revert or an undo would need.
@@ -124,6 +131,14 @@ impl State {
 }
 
 impl Rollouts {
+    fn is_behind(&self, lease: &LeaseInfo) -> bool {
+        let target = self.current.target;
+        let has_old_release = lease.served.as_ref().is_some_and(|served| served.release != target.release);
+        let started = self.observations.of(lease.instance.number).and_then(|seen| seen.started);
+        let has_old_secrets = self.current.needs_observation && started.is_some_and(|started| started != target);
+        lease.state == InstanceState::Running && lease.retired.is_none() && (has_old_release || has_old_secrets)
+    }
+
     fn succeed(&mut self) {
         (self.current.phase, self.current.is_first, self.fallback) = (Phase::Healthy, false, None);
     }
