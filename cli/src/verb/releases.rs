@@ -37,6 +37,8 @@ struct Row {
     changes: Option<Vec<Difference>>,
     /// The cell undid it, because it did not start.
     reverted: bool,
+    /// It only prepared a group's main app for the rest of a deploy, so a rollback cannot choose it.
+    step: bool,
     /// The git commit that it was deployed from, with `-dirty` if files differed from that.
     commit: Option<String>,
 }
@@ -56,6 +58,7 @@ impl Releases {
                 let (changes, has_failed) = group.tier_changes(row.release.number);
                 row.changes = row.changes.take().map(|it| it.into_iter().chain(changes).collect());
                 row.reverted |= has_failed;
+                row.step = group.is_step(row.release.number);
             }
         }
         at.say.result(&rows, |rows| {
@@ -79,6 +82,7 @@ impl Row {
             by: provenance.map(author),
             changes: changes.map(|it| it.into_iter().chain(secrets).collect()),
             reverted: provenance.is_some_and(|it| it.was_reverted),
+            step: false,
             commit: commit_of(this, details),
         }
     }
@@ -88,6 +92,7 @@ impl Row {
         let notes = [
             release.current.then(|| "current".to_owned()),
             self.reverted.then(|| "did not start".to_owned()),
+            self.step.then(|| "step of a deploy".to_owned()),
             release.rolled_back_to.map(|to| format!("rollback to {to}")),
             release.elsewhere.then(|| "different jurisdictions or requirements".to_owned()),
         ];

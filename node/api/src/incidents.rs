@@ -62,7 +62,7 @@ pub fn word(incident: &Incident, by: &Location) -> Option<Worded> {
         Incident::ArchiveBehind { since } => {
             (WARNING, format!("The archive is behind: writes since {} are not backed up yet.", rfc3339(*since)))
         }
-        Incident::OperationFailed { kind, error } => (ERROR, format!("The {kind} is incomplete: {}.", clause(error))),
+        Incident::OperationFailed { kind, error } => (ERROR, format!("The {kind} failed: {}.", clause(error))),
         Incident::PruneFailed { error } => (ERROR, format!("Expired backups cannot be deleted: {}.", clause(error))),
         Incident::HosterGone { operator, is_excluded } => {
             let what = if *is_excluded { "was excluded from" } else { "is leaving" };

@@ -65,7 +65,9 @@ impl Group {
             Some(new(if operation.is_stalled { "degraded" } else { "starting" }, describe(operation)?))
         });
         let gap = self.gap().map(|gap| {
-            let state = if self.missing().is_some() && !record.is_bridge { "down" } else { "degraded" };
+            // A bridge serves what the app served before, which is nothing in a first deploy.
+            let is_down = if record.is_bridge { record.previous.is_none() } else { self.missing().is_some() };
+            let state = if is_down { "down" } else { "degraded" };
             new(state, format!("A deploy is incomplete: {gap}. Unless it is still running, {}", self.way_out()))
         });
         let worst = all.into_iter().max_by_key(rank).unwrap_or_default();

@@ -23,6 +23,7 @@ pub struct Side<'a> {
 }
 
 /// What a deploy does besides the release.
+#[derive(Clone, Copy)]
 pub struct Circumstances<'a> {
     pub changed_secrets: &'a [String],
     /// The secrets that are never set as variables.
@@ -117,6 +118,17 @@ impl Resolved {
 }
 
 impl Restarts {
+    /// Adds those of another part of the group.
+    #[must_use]
+    pub fn and(mut self, other: Self) -> Self {
+        self.keep_running.extend(other.keep_running);
+        self.start_beside.extend(other.start_beside);
+        self.stop_first.extend(other.stop_first);
+        self.requests_wait |= other.requests_wait;
+        self.lacking_memory_bytes = self.lacking_memory_bytes.max(other.lacking_memory_bytes);
+        self
+    }
+
     pub fn text(&self) -> String {
         let lists = [
             ("keeps running", &self.keep_running),

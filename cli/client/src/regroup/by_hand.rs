@@ -98,7 +98,7 @@ impl Part {
             if may_scale && (min, max) != (scale.min, scale.max) {
                 app.submit(TenantAction::Scale { min, max }).await?;
             }
-            Change::Release(number)
+            Change::Step(number)
         } else if let Some(values) = values {
             control.say.step(format!("returning {} to its previous secrets", self.name));
             let restored = secrets::update(control, tenant, *cell, Intent::default(), |_| Ok(values.clone()));

@@ -53,7 +53,7 @@ impl Plan {
             Err(failure) if failure.exit != Exit::Indefinite => return Err(self.abandon(failure).await),
             result => result?,
         }
-        self.parts[MAIN].control.say.detail("its nodes have taken over, and will finish without this command");
+        self.parts[MAIN].control.say.step("its nodes have taken over, and will finish without this command");
         Ok(true)
     }
 
@@ -122,7 +122,7 @@ impl Plan {
     /// Waits until the operation has ended.
     pub(crate) async fn follow(&self) -> Result<(), Failure> {
         let witnessed = Box::pin(self.follow_steps()).await?;
-        let end = operation::until_ended(&self.main(), &self.id()).await?;
+        let end = operation::until_ended(&self.main(), &self.id(), self.can_undo()).await?;
         let Some(end) = end else {
             let (name, kind) = (&self.parts[MAIN].name, self.kind);
             let what = format!("another command has replaced this {kind}, or deleted {name}");
@@ -220,8 +220,8 @@ impl Plan {
             return self.partly_undone(&failure, &problem);
         }
         let failure = self.abandon(failure).await;
-        let is_own_revert = end.step.is_none_or(|step| step == 0) && !end.is_cancelled;
-        if is_own_revert { failure } else { self.undone(failure) }
+        let has_begun = end.step.is_some() || end.is_cancelled;
+        if has_begun { self.undone(failure) } else { failure }
     }
 
     pub(super) fn id(&self) -> String {

@@ -37,7 +37,7 @@ pub async fn settle(main: &Owned) -> Result<(), Failure> {
             main.control.say.step(format!("waiting for the {kind} that began at {}{hint}", say::time(open.since_ms)));
         }
     }
-    until_ended(main, &open.id).await.map(drop)
+    until_ended(main, &open.id, false).await.map(drop)
 }
 
 /// The same, if there is such an app.
@@ -96,10 +96,15 @@ pub(super) async fn until(
 }
 
 /// It also returns once the operation has stalled.
-pub(super) async fn until_ended(main: &Owned, id: &str) -> Result<Option<GroupOperationStatus>, Failure> {
+pub(super) async fn until_ended(
+    main: &Owned,
+    id: &str,
+    tells_of_undo: bool,
+) -> Result<Option<GroupOperationStatus>, Failure> {
     let undoing = RefCell::new(None);
     let has_ended = |operation: &GroupOperationStatus| {
         if let (GroupOperationState::Undoing, Some(app)) = (operation.state, &operation.app)
+            && tells_of_undo
             && undoing.replace(Some(app.clone())).as_ref() != Some(app)
         {
             main.control.say.step(format!("undoing the {} in {}", operation.kind, say::printable(app)));

@@ -61,7 +61,8 @@ pub async fn delete(app: &Owned, tiers: &[Member], purges: bool) -> Result<Appli
         return deletion::submit(control, tenant, *cell, purges).await;
     }
     plan.commit_order().await?;
-    if let Some(problem) = operation::until_ended(app, &plan.id()).await?.as_ref().and_then(operation::leftover) {
+    if let Some(problem) = operation::until_ended(app, &plan.id(), false).await?.as_ref().and_then(operation::leftover)
+    {
         return Err(Failure::new(Exit::Partial, "left-over", format!("{} is not deleted yet: {problem}", status.app))
             .next("repeat this command to delete the parts that answer"));
     }

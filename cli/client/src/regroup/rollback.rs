@@ -45,6 +45,11 @@ impl Group {
         record.is_bridge || tiers.any(|it| it.release_of(&record.deploy).is_none())
     }
 
+    /// Whether this release of the main app is only a bridge to the rest of its deploy.
+    pub fn is_step(&self, number: u64) -> bool {
+        self.main.releases.iter().any(|it| it.number == number && it.record.is_bridge)
+    }
+
     /// What changed in the tiers with this release of the main app, and whether one of them did not start.
     pub fn tier_changes(&self, number: u64) -> (Vec<Difference>, bool) {
         let (mut changes, mut has_failed) = (Vec::new(), false);

@@ -69,14 +69,14 @@ impl Plan {
             Act::Release(new) => {
                 (intent, content) = (Box::pin(part.prepare_release(&app, new)).await?, new.content.as_ref());
                 let revision = Revision::new(release + 1, secrets + u64::from(intent.secrets.is_some()));
-                (TenantAction::Release(Box::new(new.release.clone())), revision, Change::Release(release + 1))
+                (TenantAction::Release(Box::new(new.release.clone())), revision, Change::Step(release + 1))
             }
             Act::Rollback(to) => {
-                (TenantAction::Rollback { to: *to }, Revision::new(release + 1, secrets), Change::Release(release + 1))
+                (TenantAction::Rollback { to: *to }, Revision::new(release + 1, secrets), Change::Step(release + 1))
             }
-            &Act::Scale(min, max) => (TenantAction::Scale { min, max }, part.revision, Change::Release(release)),
+            &Act::Scale(min, max) => (TenantAction::Scale { min, max }, part.revision, Change::Step(release)),
             Act::Start(values) => {
-                (part.seal(&app, Some(values)).await?, Revision::new(release, secrets + 1), Change::Release(release))
+                (part.seal(&app, Some(values)).await?, Revision::new(release, secrets + 1), Change::Step(release))
             }
             Act::Secrets(values) => (
                 part.seal(&app, Some(values)).await?,

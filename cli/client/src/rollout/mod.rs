@@ -32,6 +32,8 @@ const TICK: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 pub enum Change {
     Release(u64),
+    /// A release of one part of a group. Messages leave out its numbers, which are not those of the group.
+    Step(u64),
     /// With their generation.
     Secrets(u64),
     Restart(u64),
@@ -42,15 +44,27 @@ pub enum Change {
 impl Change {
     const fn is_in(self, version: Version) -> bool {
         match self {
-            Self::Release(number) => version.release >= number,
+            Self::Release(number) | Self::Step(number) => version.release >= number,
             Self::Secrets(generation) | Self::Restart(generation) => version.secrets >= generation,
             Self::Scale(_) => false,
         }
     }
 
+    const fn release(self) -> Option<u64> {
+        match self {
+            Self::Release(number) | Self::Step(number) => Some(number),
+            Self::Secrets(_) | Self::Restart(_) | Self::Scale(_) => None,
+        }
+    }
+
+    /// What a message calls the release that served before it.
+    fn earlier(self, number: u64) -> String {
+        if matches!(self, Self::Step(_)) { "the previous release".into() } else { format!("release {number}") }
+    }
+
     const fn goal(self, release: u64) -> Goal {
         match self {
-            Self::Release(number) => Goal::Release(number),
+            Self::Release(number) | Self::Step(number) => Goal::Release(number),
             Self::Secrets(_) | Self::Restart(_) => Goal::Restart(release),
             Self::Scale(instances) => Goal::AtHome(instances),
         }
@@ -69,7 +83,7 @@ pub async fn until_live(control: &Control, cell: CellId, change: Change) -> Resu
         }
         return Err(failure);
     }
-    if !matches!(change, Change::Release(_)) {
+    if change.release().is_none() {
         until_restarted(control, cell).await?;
     }
     Ok(status)
@@ -128,7 +142,7 @@ async fn check_not_undone(
     if let Some(revert) = rollout.reverts.iter().find(|it| change.is_in(it.failed) && !change.is_in(it.restored)) {
         return Err(reverted(control, cell, change, status, revert).await);
     }
-    if let Change::Release(number) = change
+    if let Some(number) = change.release()
         && rollout.target.release > number
     {
         let what = format!("release {number} was replaced by release {} before it was live", rollout.target.release);
@@ -140,7 +154,8 @@ async fn check_not_undone(
 
 async fn reverted(control: &Control, cell: CellId, change: Change, status: &AppStatus, revert: &Revert) -> Failure {
     let (app, to, (why, log)) = (&status.app, revert.restored.release, first_line(&revert.error));
-    control.say.step(format!("it did not start; returning to release {to} and its secrets"));
+    let earlier = change.earlier(to);
+    control.say.step(format!("it did not start; returning to {earlier} and its secrets"));
     let now = match tokio::time::timeout(RESTORE_MAX, is_restored(control, cell, revert)).await.ok().flatten() {
         Some(true) if status.volumes.is_empty() => "is still serving",
         Some(true) => "is still serving, after a restart",
@@ -152,6 +167,7 @@ async fn reverted(control: &Control, cell: CellId, change: Change, status: &AppS
             format!("release {number} is committed, but did not start and was undone"),
             format!("fix it and deploy again; release {} is a rollback to {to}", revert.current.release),
         ),
+        Change::Step(_) => ("the new release did not start and was undone".into(), "fix it and deploy again".into()),
         Change::Secrets(_) => (
             format!("{app} did not restart with the new secrets"),
             format!("the previous secrets are back; to change several at once, use: bocage secrets import {app}"),
@@ -161,7 +177,7 @@ async fn reverted(control: &Control, cell: CellId, change: Change, status: &AppS
             format!("a failover would fail in the same way, so find the cause: bocage logs {app}"),
         ),
     };
-    Failure::new(Exit::Partial, Code::NotRunning, say::printable(&format!("{what}: {why}; release {to} {now}{log}")))
+    Failure::new(Exit::Partial, Code::NotRunning, say::printable(&format!("{what}: {why}; {earlier} {now}{log}")))
         .next(next)
 }
 
@@ -192,11 +208,14 @@ fn report(control: &Control, status: &AppStatus, last: &mut Instant) {
 }
 
 fn not_running(status: &AppStatus, change: Change, why: &str) -> Failure {
-    let release = if let Change::Release(number) = change { number } else { current(status) };
+    let release = match change {
+        Change::Step(_) => "the new release".into(),
+        _ => format!("release {}", change.release().unwrap_or_else(|| current(status))),
+    };
     let (app, (why, log)) = (&status.app, first_line(why));
     let before = status.instances.iter().filter(|it| it.serves()).find_map(|it| it.release);
-    let before = before.map(|number| format!("; release {number} is still serving")).unwrap_or_default();
-    let what = format!("release {release} is committed, but no instance of {app} runs it: {why}{before}{log}");
+    let before = before.map(|number| format!("; {} is still serving", change.earlier(number))).unwrap_or_default();
+    let what = format!("{release} is committed, but no instance of {app} runs it: {why}{before}{log}");
     Failure::new(Exit::Partial, Code::NotRunning, say::printable(&what))
         .next(format!("check `bocage status {app}` and `bocage logs {app}`"))
 }

@@ -19,7 +19,7 @@ use bocage_client::{
     secrets,
     tenant::Tenant,
 };
-use bocage_protocol::{cell::Release, manifest::Manifest, network::Network, placement::Policy};
+use bocage_protocol::{cell::Release, id::CellId, manifest::Manifest, network::Network, placement::Policy};
 use bocage_workload::{MountSource, Service};
 use serde::Serialize;
 
@@ -40,7 +40,7 @@ pub(super) struct Outline {
     paths: Vec<Mounted>,
     /// Null for a new app.
     changes: Option<Vec<Difference>>,
-    /// Of a deployed container app. In a group, of the main app.
+    /// Of a deployed container app, with the tiers that it has and keeps.
     restarts: Option<Restarts>,
     /// Why a deploy would fail.
     #[serde(skip)]
@@ -116,8 +116,8 @@ impl Plan {
             }
         }
         bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut manifest))?;
-        if let Some(bucket) = bucket.filter(|_| tenant.delegation.is_none()) {
-            obstacle = obstacle.or(attach::find(Account { control, tenant }, &bucket, &manifest).await.err());
+        if let Some(bucket) = bucket.as_ref().filter(|_| tenant.delegation.is_none()) {
+            obstacle = obstacle.or(attach::find(Account { control, tenant }, bucket, &manifest).await.err());
         }
         let mut outline = Outline::of(&manifest.policy, &contents, workload.is_some());
         outline.addresses = bocage_client::addresses::planned(&Network::of(&manifest.env));
@@ -141,7 +141,17 @@ impl Plan {
                     spare_memory_bytes: None,
                 };
                 let new = Side { contents: &own_contents, env: &manifest.env };
-                outline.restarts = restarts(control, existing, &old.env, new, circumstances).await;
+                let mut all = vec![restarts(control, existing.cell, &old.env, new, circumstances).await];
+                for (split, part) in split.iter().flat_map(|split| split.tiers().iter().map(move |part| (split, part)))
+                {
+                    let Some(tier) = group.and_then(|group| group.tier(&part.app)) else { continue };
+                    let mut package = split.pack(split.piece(part), bocage_blob::Owner(tenant.id().0))?;
+                    bucket.iter().try_for_each(|bucket| attach::add_variables(bucket, &mut package.manifest))?;
+                    let new = Side { contents: &package.contents, env: &package.manifest.env };
+                    let circumstances = Circumstances { has_volumes: false, ..circumstances };
+                    all.push(restarts(&tier.app.control, tier.app.cell, &tier.release().env, new, circumstances).await);
+                }
+                outline.restarts = all.into_iter().flatten().reduce(Restarts::and);
             }
             outline.changes = Some(changes);
         }
@@ -159,15 +169,14 @@ fn of_tiers(group: Option<&Group>, split: Option<&Split>) -> Vec<Difference> {
 /// `None` if the app does not run, or its node is older than 0.4.0 and restarts everything.
 async fn restarts(
     control: &Control,
-    existing: &Existing,
+    cell: CellId,
     old_env: &[(String, String)],
     new: Side<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Restarts> {
-    let node = hosts::of_container(control, existing.cell, None).await.ok()?;
+    let node = hosts::of_container(control, cell, None).await.ok()?;
     let spare_memory_bytes = Some(control.probe(&format!("{node}/spare-memory")).await?);
-    // Those of `existing` include the tiers'.
-    let contents: Contents = control.probe(&format!("/v1/cells/{}/contents", existing.cell)).await?;
+    let contents: Contents = control.probe(&format!("/v1/cells/{cell}/contents")).await?;
     predict(Side { contents: &contents, env: old_env }, new, &Circumstances { spare_memory_bytes, ..circumstances })
 }
 
