@@ -198,10 +198,10 @@ scenario('volumes go back in time, and a deleted app and volume come back', asyn
   const { Time, at } = await edit('diary', 'right');
   await edit('diary', 'wrong');
   await visit('apps/diary/volumes');
-  await act('Restore a time as a new app', { Time }, `bocage volumes restore diary --at ${at} --name diary-restored`);
+  await act('Restore as a new app from a time', { Time }, `bocage volumes restore diary --at ${at} --name diary-restored`);
   await assertServes('diary-restored', '', 'right');
   await assertServes('diary', '', 'wrong');
-  await act('Restore a time in place', { Time }, `bocage volumes restore diary --at ${at} --yes`);
+  await act('Restore in place from a time', { Time }, `bocage volumes restore diary --at ${at} --yes`);
   await assertServes('diary', '', 'right');
   await audit('history');
   await bocage('rm', 'diary-restored', '--yes', '--purge');
@@ -237,9 +237,9 @@ scenario('an app is backed up and restored, and a failed backup shows', async (c
   await act('Verify the backups', {}, 'bocage backups verify shop');
   const archived = async () => (await json('backups', 'list', 'shop')).archived_until_ms;
   await eventually(async () => assert((await archived()) > Date.parse(at)));
-  await act('Restore a time as a new app', { Time }, `bocage backups restore shop --at ${at} --name shop-restored`);
+  await act('Restore as a new app from a time', { Time }, `bocage backups restore shop --at ${at} --name shop-restored`);
   await assertServes('shop-restored', '', 'second');
-  await act(`Restore backup ${id} in place`, {}, `bocage backups restore shop --backup ${id} --in-place --yes`);
+  await act(`Restore in place from backup ${id}`, {}, `bocage backups restore shop --backup ${id} --in-place --yes`);
   await assertServes('shop', '', 'first');
 
   await bocage('bucket', 'create', 'scans');

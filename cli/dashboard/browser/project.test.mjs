@@ -53,7 +53,7 @@ test('a project is one app through a deploy, a failover, a restore and the bill'
   await vault.bocage('backups', 'set', 'shop', 's3://vault/shop');
   await visit('apps/shop/backups');
   const [id] = (await act('Back up now', {}, 'bocage backups now shop')).match(/[\da-f]{12}/);
-  await act(`Restore backup ${id} as a new app`, { 'App name': 'staging' }, `--backup ${id} --name staging`);
+  await act(`Restore as a new app from backup ${id}`, { 'App name': 'staging' }, `--backup ${id} --name staging`);
   await assertServes('staging', '', 'pears');
   await stock('staging', 'plums');
   await assertServes('staging', '', 'plums');

@@ -26,7 +26,7 @@ const restored = ({ app }) => html`<p>The data is restored. <a href=${appLink(ap
 function restores(app, { command, source, moment = 'the time that you choose', fields, options, inPlace }) {
   const call = (at, target) => ({ command, args: [app], options: { ...options, at: utc(at), ...target } });
   const copy = {
-    title: `Restore ${source} as a new app`,
+    title: `Restore as a new app from ${source}`,
     label: 'Restore as a new app',
     text: `The new app gets the data as of ${moment}. Nothing changes in ${app}.`,
     fields: [...fields, nameField(`${app}-restored`)],
@@ -34,7 +34,7 @@ function restores(app, { command, source, moment = 'the time that you choose', f
     done: restored,
   };
   const replace = {
-    title: `Restore ${source} in place`,
+    title: `Restore in place from ${source}`,
     label: 'Restore in place',
     danger: true,
     text: `This replaces the files in the volumes of ${app} with those of ${moment}, and restarts the app.`,
