@@ -73,6 +73,7 @@ impl Release {
             // The secrets of a first release, or from an older CLI, follow the release, and that cancels this start.
             sleep(Duration::from_secs(10)).await;
         }
+        let all_secrets = Some(ContentHash::of(&codec::encode(&secrets)));
         for name in restrict(app, &mut description, &options, &mut secrets) {
             let text = format!("the secret {name:?} is binary, so it is not set as a variable: mount it as a file");
             containers.note(start.instance, start.release, text);
@@ -104,6 +105,7 @@ impl Release {
             services: description.services.len(),
             contents: Some(contents(start)),
             inputs,
+            all_secrets,
             url: options.needs_url().then(|| origins.stamp(app, edge)),
             network,
             commit_delay: Some(commit_delay),
@@ -165,8 +167,11 @@ impl Release {
 
     /// Makes the start an update of the pod that serves, if the runner can do that.
     pub(super) async fn consider_update(&mut self, serving: Option<&Pod>) -> Result<(), Failed> {
-        // With the same inputs, it is a restart that the tenant has asked for.
-        let is_restart = |old: &Label| old.inputs == self.label.inputs && old.url_hash() == self.label.url_hash();
+        // If nothing has changed, it is a restart that the tenant has asked for.
+        let is_restart = |old: &Label| {
+            let has_same_secrets = old.all_secrets.is_none() || old.all_secrets == self.label.all_secrets;
+            has_same_secrets && old.inputs == self.label.inputs && old.url_hash() == self.label.url_hash()
+        };
         let Some(old) = serving.filter(|pod| !is_restart(&pod.label)) else { return Ok(()) };
         let Some(planned) = update::plan(&self.containers, old, &self.label, &self.spec).await? else { return Ok(()) };
         (self.takeover, self.loan) = (planned.takeover, planned.loan);

@@ -60,6 +60,9 @@ pub(crate) struct Label {
     /// The same with the decrypted secrets, so that it survives `bocage restart`. It never leaves the node.
     #[serde(default)]
     pub(super) inputs: Option<ContentHash>,
+    /// Of all the app's decrypted secrets, also those that no service gets. It never leaves the node either.
+    #[serde(default)]
+    pub(super) all_secrets: Option<ContentHash>,
     /// Present if its settings have the app's URL.
     #[serde(default)]
     pub(super) url: Option<Stamp>,
