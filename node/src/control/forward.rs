@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use axum::{
     Router,
+    body::{Body, HttpBody as _},
     extract::{Path, Request, State},
+    http::StatusCode,
     middleware::Next,
     response::Response,
 };
@@ -39,12 +41,19 @@ pub(super) async fn to_member(
     State(control): State<Shared>,
     known: Known,
     Path(CellPath { cell }): Path<CellPath>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Result<Response, No> {
     // Checked first because it needs no quorum: CRDT stores stay readable in a partition.
     if hosted(&control, cell).await?.is_some_and(|app| app.is_readable_by(control.me)) {
-        return Ok(next.run(request).await);
+        let (head, body) = request.into_parts();
+        let again = body.is_end_stream().then(|| Request::from_parts(head.clone(), Body::empty()));
+        let response = next.clone().run(Request::from_parts(head, body)).await;
+        match again {
+            // The leader refuses a node whose last place has ended, before that node has heard of it.
+            Some(again) if response.status() == StatusCode::FORBIDDEN => request = again,
+            _ => return Ok(response),
+        }
     }
     let app = describe(&control, known, cell).await?;
     if app.is_readable_by(control.me) {

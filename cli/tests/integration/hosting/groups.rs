@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{image, under_load};
 use crate::common::{
-    hedge::Demo,
+    hedge::{Demo, control},
     nodes::{PATIENCE, Process, within},
 };
 
@@ -223,6 +223,44 @@ fn a_deploy_waits_for_every_replica_and_is_undone_if_the_last_one_crashes() {
     assert_eq!(store_version(&mesh), "1");
     within(PATIENCE, "both replicas are back", || releases() == [4, 4]);
     assert!(mesh.sh("bocage exec shop -- cat /www/index.html").starts_with('2'));
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_secret_of_the_tier_leaves_the_database_running_and_a_restart_does_not() {
+    let (image, mesh) = (image("busybox"), Demo::isolated(3));
+    let compose =
+        SHOP.replace("BOCAGE_URL]", "KEY]").replace("{SHARED: generate,", "{KEY: generate, SHARED: generate,");
+    mesh.has("compose.yaml", compose.replace("$IMAGE", &image));
+    mesh.live("bocage deploy");
+    let marks = || mesh.sh("bocage exec shop -s store -- ls /tmp");
+    mesh.sh("bocage exec shop -s store -- touch /tmp/mark; echo new | bocage secrets set shop KEY");
+    assert_eq!(mesh.sh("bocage exec shop -- sh -c 'echo $KEY'"), "new\n");
+    assert_eq!(marks(), "mark\n");
+    mesh.sh("bocage restart shop");
+    assert_eq!(marks(), "");
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_node_that_has_just_lost_its_replica_still_finds_the_tier() {
+    let (image, mesh) = (image("busybox"), Demo::isolated(5));
+    mesh.has("compose.yaml", SHOP.replace("$IMAGE", &image));
+    mesh.live("REPLICAS=5 bocage deploy");
+    let instances = || mesh.ask("status shop-web")["instances"].as_array().unwrap().len();
+    within(PATIENCE, "every node has a replica", || instances() == 5);
+    mesh.sh("bocage scale shop --min 1 --max 1");
+    let ask_all = || {
+        for node in 0..5 {
+            let status = mesh.sh(&format!("bocage --node {} status shop", control(&mesh.said["nodes"][node])));
+            assert!(!status.contains("no app runs"), "{status}");
+        }
+    };
+    within(PATIENCE, "one is left", || {
+        ask_all();
+        instances() == 1
+    });
+    ask_all();
 }
 
 #[test]
