@@ -15,8 +15,8 @@ from pathlib import Path
 FROZEN = Path("cli/tests/released/53db2aa4-examples")
 
 
-def libraries() -> dict[str, Path]:
-    """The workspace's libraries and their direct dependencies, by crate name."""
+def library_flags() -> list[str]:
+    """Names the workspace's libraries and their direct dependencies, and says where those find theirs."""
     cargo = ["cargo", "--locked"]
     metadata = json.loads(
         subprocess.check_output([*cargo, "metadata", "--format-version=1", "--filter-platform=host-tuple"])
@@ -24,19 +24,20 @@ def libraries() -> dict[str, Path]:
     members = metadata["workspace_members"]
     direct = {used for node in metadata["resolve"]["nodes"] if node["id"] in members for used in node["dependencies"]}
     built = subprocess.check_output([*cargo, "test", "--quiet", "--workspace", "--no-run", "--message-format=json"])
-    return {
-        message["target"]["name"]: Path(file)
+    libraries = [
+        (message, Path(file))
         for message in map(json.loads, built.splitlines())
         for file in message.get("filenames", [])
-        if file.endswith((".rlib", ".so")) and message["package_id"] in direct.union(members)
-    }
+        if file.endswith((".rlib", ".so"))
+    ]
+    named = {it["target"]["name"]: file for it, file in libraries if it["package_id"] in direct.union(members)}
+    # Cargo gives each library a directory of its own.
+    directories = sorted({file.parent for _, file in libraries})
+    return [f"--extern={name}={file}" for name, file in named.items()] + [f"-Ldependency={it}" for it in directories]
 
 
 def main() -> int:
-    crates = libraries()
-    rustc = ["rustc", "--edition=2024", "--emit=metadata", "--cap-lints=allow"]
-    rustc += [f"--extern={name}={file}" for name, file in crates.items()]
-    rustc += {f"-Ldependency={file.parent}" for file in crates.values()}
+    rustc = ["rustc", "--edition=2024", "--emit=metadata", "--cap-lints=allow", *library_flags()]
     examples = sorted(file.relative_to(FROZEN) for file in FROZEN.glob("**/examples/*.rs"))
     with tempfile.TemporaryDirectory() as tree:
         shutil.copytree(FROZEN, tree, dirs_exist_ok=True)
