@@ -64,7 +64,7 @@ impl Group {
         let operation = self.operation.as_ref().and_then(|operation| {
             Some(new(if operation.is_stalled { "degraded" } else { "starting" }, describe(operation)?))
         });
-        let gap = self.gap().map(|gap| {
+        let gap = self.gap().filter(|_| !self.awaits_data).map(|gap| {
             // A bridge serves what the app served before, which is nothing in a first deploy.
             let is_down = if record.is_bridge { record.previous.is_none() } else { self.missing().is_some() };
             let state = if is_down { "down" } else { "degraded" };

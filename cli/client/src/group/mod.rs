@@ -9,7 +9,7 @@ pub mod naming;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use bocage_api::{group_operations::GroupOperationStatus, words::Code};
+use bocage_api::{group_operations::GroupOperationStatus, operations::OperationState, words::Code};
 use bocage_protocol::{
     cell::{Release, rollout::Deployment},
     id::CellId,
@@ -43,6 +43,8 @@ pub struct Group {
     pub(crate) staged: Vec<String>,
     /// The change that its nodes are carrying out.
     pub operation: Option<GroupOperationStatus>,
+    /// The main app is a copy whose data has not arrived, so its tiers may not exist yet.
+    awaits_data: bool,
 }
 
 #[derive(Clone)]
@@ -108,6 +110,8 @@ impl Group {
         let asked = names.iter().map(|name| within(patience, Member::find(&app.control, &app.tenant, name)));
         let (found, full) = tokio::join!(join_all(asked), within(patience, app.control.full_status(app.cell)));
         let mut group = Self::alone(main);
+        let copy = full.as_ref().ok().and_then(|full| full.operation.as_ref());
+        group.awaits_data = copy.is_some_and(|copy| !copy.in_place && copy.state != OperationState::Done);
         group.operation = full.ok().and_then(|full| full.group_operation).filter(|operation| !operation.has_ended());
         for (name, found) in names.into_iter().zip(found) {
             match found {
@@ -126,7 +130,7 @@ impl Group {
     }
 
     pub const fn alone(main: Member) -> Self {
-        Self { main, tiers: Vec::new(), silent: Vec::new(), staged: Vec::new(), operation: None }
+        Self { main, tiers: Vec::new(), silent: Vec::new(), staged: Vec::new(), operation: None, awaits_data: false }
     }
 
     fn answering(mut self) -> Result<Self, Failure> {

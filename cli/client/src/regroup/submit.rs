@@ -104,13 +104,14 @@ impl Plan {
         Ok(())
     }
 
-    /// Names the part in the failure of a release, whose message does not.
+    /// Names the part in the failure of a release, unless its message does.
     pub(super) fn blame(&self, step: usize, failure: Failure) -> Failure {
         let step = &self.steps[step];
-        if !matches!(step.act, Act::Release(_) | Act::Start(_)) {
+        let name = &self.parts[step.part].name;
+        if !matches!(step.act, Act::Release(_) | Act::Start(_)) || failure.what.starts_with(&format!("{name} ")) {
             return failure;
         }
-        Failure { what: format!("{}: {}", self.parts[step.part].name, failure.what), ..failure }
+        Failure { what: format!("{name}: {}", failure.what), ..failure }
     }
 
     pub(super) fn announce(&self, step: usize) {

@@ -98,15 +98,18 @@ impl State {
         } else {
             format!("bocage backups restore {app} --cancel")
         };
-        no(Code::Conflict, format!("{app} has an unfinished {kind}: wait for it, or cancel it with `{cancel}`"))
+        let finish = if open.phase == Phase::Copying { "wait for it" } else { "repeat its command" };
+        no(Code::Conflict, format!("{app} has an unfinished {kind}: {finish}, or cancel it with `{cancel}`"))
     }
 
-    /// Rejects a command that conflicts with a running copy. A rollback supersedes a restore in place instead.
+    /// Rejects a command that conflicts with an unfinished copy. A rollback supersedes a restore in place instead.
     pub(super) fn check_operation(&self, action: &TenantAction) -> Result<(), Refusal> {
-        let Some(open) = self.operation.as_deref().filter(|open| open.phase == Phase::Copying) else { return Ok(()) };
+        let Some(open) = self.operation.as_deref() else { return Ok(()) };
+        let is_copying = open.phase == Phase::Copying;
         let conflicts = match action {
-            TenantAction::Release(_) => true,
-            TenantAction::Rollback { .. } | TenantAction::Scale { .. } => open.is_new,
+            // A new app would start without its data.
+            TenantAction::Release(_) => is_copying || open.is_incomplete(),
+            TenantAction::Rollback { .. } | TenantAction::Scale { .. } => is_copying && open.is_new,
             TenantAction::Write(_) | TenantAction::Secrets(_) | TenantAction::Authority(_) | TenantAction::Remove => {
                 false
             }
@@ -114,7 +117,7 @@ impl State {
         if conflicts { Err(self.busy(open)) } else { Ok(()) }
     }
 
-    /// The tenant has deployed or scaled the app, and so accepts it as it is.
+    /// The tenant has scaled the app or rolled it back, and so accepts it as it is.
     pub(super) fn supersede_operation(&mut self, is_rollback: bool) {
         if is_rollback {
             self.abort_operation("a rollback superseded it");

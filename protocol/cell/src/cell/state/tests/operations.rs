@@ -138,6 +138,8 @@ fn a_failed_copy_can_be_ordered_again_and_an_abandoned_app_is_erased() {
 #[test]
 fn the_tenant_may_accept_a_staged_app_as_it_is_and_deleting_one_leaves_nothing_to_undelete() {
     let mut story = staged();
+    let deploy = refusal(story.tenant(TenantAction::Release(Box::new(story.founding.release.clone()))));
+    assert!(deploy.detail.contains("repeat its command"), "{deploy}");
     story.tenant(TenantAction::Scale { min: 1, max: 1 });
     assert_eq!(story.operation(), None);
     let mut story = staged();
