@@ -25,11 +25,9 @@ pub(crate) async fn settle(
     let may_move = project.may_move_domains || project.overridden_name.is_none();
     if tenant.delegation.is_some() {
         // A token cannot see the tenant's other apps, so it adds no domain from the manifest of another.
-        let Some(other) = project.overridden_name.clone().filter(|name| !may_move && *name != app) else {
-            return Ok(());
-        };
+        let Some(other) = project.overridden_name.clone().filter(|name| *name != app) else { return Ok(()) };
         for domain in domains.iter().filter(|domain| !named.contains(domain)) {
-            leave(project, domain, &other);
+            if may_move { warn_of_move(domain, &other) } else { leave(project, domain, &other) }
         }
         return Ok(());
     }
@@ -40,12 +38,18 @@ pub(crate) async fn settle(
         if !may_move {
             leave(project, domain, other);
         } else if named.contains(domain) {
-            say::warning(format!("{other} serves the domain {domain}. To give it to {app}, remove it from {other}"));
+            say::warning(format!(
+                "{other} serves the domain {domain}. To give it to {app}: bocage domains rm {other} {domain}"
+            ));
         } else {
-            say::warning(format!("this deploy moves the domain {domain} from {other}, unless DNS proves it there"));
+            warn_of_move(domain, other);
         }
     }
     Ok(())
+}
+
+fn warn_of_move(domain: &str, other: &str) {
+    say::warning(format!("this deploy moves the domain {domain} from {other}, unless DNS proves it there"));
 }
 
 fn leave(project: &mut Project, domain: &str, other: &str) {

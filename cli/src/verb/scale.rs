@@ -101,7 +101,7 @@ impl Scale {
             self.service.as_deref().unwrap_or_default()
         );
         Failure::new(Exit::NotFound, "not-found", what)
-            .next("give it deploy.replicas in the compose file, or leave out --service")
+            .next("unless it mounts a volume, give it deploy.replicas in the compose file; or leave out --service")
     }
 
     async fn scale(

@@ -105,9 +105,13 @@ async fn remove(owned: &Owned, domain: &String, cert_only: bool) -> Result<(), F
     if release.domains.contains(domain) {
         release.domains.retain(|it| it != domain);
         owned.submit(TenantAction::Release(Box::new(release))).await?;
-        say::warning(format!("remove {domain} from the manifest too, or the next deploy adds it again"));
+        say::warning(format!(
+            "unless another app serves {domain}, remove it from the manifest too, or the next deploy adds it again"
+        ));
     }
-    control.say.done(&removed, format!("Removed {domain}. Delete its DNS records too."));
+    control
+        .say
+        .done(&removed, format!("Removed {domain}. Unless another app needs its DNS records, delete those too."));
     Ok(())
 }
 
