@@ -1,9 +1,12 @@
 //! Whether a group's parts fit together, and one health for all of them.
 
-use bocage_api::events::AppHealth;
+use bocage_api::{
+    events::AppHealth,
+    group_operations::{GroupOperationState, GroupOperationStatus},
+};
 
 use super::{Group, Member, Retained};
-use crate::regroup::operation::describe;
+use crate::say;
 
 /// From best to worst.
 const STATES: [&str; 8] = ["idle", "healthy", "starting", "unknown", "degraded", "stopped", "deleted", "down"];
@@ -82,4 +85,17 @@ impl Group {
         let tier = self.main.record().tiers.iter().find(|it| !is_found(&it.app))?;
         Some(format!("no app runs {}", tier.services.join(", ")))
     }
+}
+
+/// A sentence for `status`. `None` once it has ended.
+fn describe(operation: &GroupOperationStatus) -> Option<String> {
+    let (kind, app) = (operation.kind, operation.app.as_ref()?);
+    let error = operation.error.as_deref().unwrap_or_default();
+    let text = match (operation.state, operation.step.zip(operation.steps)) {
+        _ if operation.is_stalled => format!("A {kind} is waiting for {app}, which does not answer."),
+        (GroupOperationState::Undoing, _) => format!("A {kind} is being undone in {app}: {error}."),
+        (_, Some((step, steps))) => format!("A {kind} is under way in {app}, step {} of {steps}.", step + 1),
+        _ => format!("A {kind} is under way."),
+    };
+    Some(say::printable(&text))
 }

@@ -9,7 +9,12 @@ pub mod naming;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use bocage_api::{group_operations::GroupOperationStatus, operations::OperationState, words::Code};
+use bocage_api::{
+    group_operations::GroupOperationStatus,
+    operations::OperationState,
+    rollout::FullStatus,
+    words::{Code, Phase},
+};
 use bocage_protocol::{
     cell::{Release, rollout::Deployment},
     id::CellId,
@@ -23,7 +28,6 @@ use crate::{
     control::{self, Control},
     failure::{Exit, Failure},
     old_nodes::has_rules,
-    regroup::plan::has_never_started,
     tenant::Tenant,
 };
 
@@ -67,12 +71,6 @@ impl Group {
     /// The group of this main app, to change it. It may have had tiers only in earlier releases.
     pub async fn of(app: &Owned) -> Result<Option<Self>, Failure> {
         Self::reachable(app).await?.map(Self::answering).transpose()
-    }
-
-    /// The same, once an earlier command's operation has ended.
-    pub async fn settled(app: &Owned) -> Result<Option<Self>, Failure> {
-        Box::pin(crate::regroup::operation::settle(app)).await?;
-        Self::of(app).await
     }
 
     /// As [`Self::of`], even if some tiers do not answer.
@@ -246,6 +244,10 @@ async fn retained(control: &Control, cell: CellId) -> Result<Vec<Retained>, Fail
             Ok(all.map(|it| new(it.number, it.release, it.provenance.is_some_and(|it| it.was_reverted))).collect())
         }
     }
+}
+
+pub(crate) fn has_never_started(full: &FullStatus) -> bool {
+    full.rollout.as_ref().is_some_and(|rollout| rollout.phase() == Phase::Staged)
 }
 
 async fn within<T>(patience: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

@@ -23,7 +23,7 @@ use bocage_workload::App;
 use super::{
     arrange,
     order::Tiers,
-    plan::{Act, MAIN, NewRelease, Plan, has_never_started},
+    plan::{Act, MAIN, NewRelease, Plan},
 };
 use crate::{
     authority::Owned,
@@ -32,7 +32,7 @@ use crate::{
     deployment,
     failure::{Exit, Failure},
     group::{
-        Group, Member, Record,
+        Group, Member, Record, has_never_started,
         record::{Tier, new_deploy},
     },
     project::{

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::{
     operation,
-    plan::{MAIN, Part, Plan, has_never_started, revision},
+    plan::{MAIN, Part, Plan, revision},
 };
 use crate::{
     authority::Owned,
@@ -25,6 +25,7 @@ use crate::{
     changes::Changes,
     deletion,
     failure::{Exit, Failure},
+    group::has_never_started,
     rollout, say,
 };
 

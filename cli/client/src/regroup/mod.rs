@@ -2,7 +2,6 @@
 
 pub mod arrange;
 pub mod deploy;
-pub mod rollback;
 pub mod secrets;
 pub mod removal;
 pub mod operation;

@@ -13,11 +13,20 @@ use crate::{
     changes::Changes,
     control::Control,
     failure::{Exit, Failure},
+    group::Group,
     rollout, say,
     tenant::Tenant,
 };
 
 const LOOK: Duration = Duration::from_secs(2);
+
+impl Group {
+    /// As [`Self::of`], once an earlier command's operation has ended.
+    pub async fn settled(app: &Owned) -> Result<Option<Self>, Failure> {
+        Box::pin(settle(app)).await?;
+        Self::of(app).await
+    }
+}
 
 /// Waits for an earlier command's operation, so that this one starts from its result.
 pub async fn settle(main: &Owned) -> Result<(), Failure> {
@@ -118,17 +127,4 @@ pub(super) async fn until_ended(
 pub fn leftover(operation: &GroupOperationStatus) -> Option<String> {
     let silent = operation.app.as_ref().map(|app| format!("{app} does not answer, and its nodes keep trying"));
     operation.leftover.clone().or(silent).as_deref().map(say::printable)
-}
-
-/// A sentence for `status`. `None` once it has ended.
-pub fn describe(operation: &GroupOperationStatus) -> Option<String> {
-    let (kind, app) = (operation.kind, operation.app.as_ref()?);
-    let error = operation.error.as_deref().unwrap_or_default();
-    let text = match (operation.state, operation.step.zip(operation.steps)) {
-        _ if operation.is_stalled => format!("A {kind} is waiting for {app}, which does not answer."),
-        (GroupOperationState::Undoing, _) => format!("A {kind} is being undone in {app}: {error}."),
-        (_, Some((step, steps))) => format!("A {kind} is under way in {app}, step {} of {steps}.", step + 1),
-        _ => format!("A {kind} is under way."),
-    };
-    Some(say::printable(&text))
 }

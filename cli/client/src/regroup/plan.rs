@@ -2,7 +2,7 @@
 //!
 //! `handover` gives them to the group's nodes. While a voter of any part is too old for that, `by_hand` takes them.
 
-use bocage_api::{rollout::FullStatus, words::Phase};
+use bocage_api::rollout::FullStatus;
 use bocage_protocol::{
     cell::{
         Release,
@@ -20,7 +20,7 @@ use crate::{
     authority::Owned,
     control::Control,
     failure::{Exit, Failure},
-    group::{Group, Member},
+    group::{Group, Member, has_never_started},
     old_nodes::has_rules,
     rollout::Change,
     secrets::Values,
@@ -34,7 +34,7 @@ pub(crate) const MAIN: usize = 0;
 pub(crate) struct Plan {
     pub(super) kind: Kind,
     pub(super) staging: Staging,
-    pub(super) parts: Vec<Part>,
+    pub(crate) parts: Vec<Part>,
     pub(super) steps: Vec<Step>,
     /// The main app's release to which a failure leads back. `None` if the group has never worked.
     pub(super) way_back: Option<u64>,
@@ -44,10 +44,10 @@ pub(crate) struct Plan {
     scratch: Vec<TempDir>,
 }
 
-pub(super) struct Part {
-    pub(super) name: String,
+pub(crate) struct Part {
+    pub(crate) name: String,
     pub(super) control: Control,
-    pub(super) tenant: Tenant,
+    pub(crate) tenant: Tenant,
     /// `None` until it is created.
     pub(super) seen: Option<Seen>,
     /// `None` unless it existed before this change.
@@ -260,17 +260,13 @@ impl Part {
         Some(Owned::new(&self.control, &self.tenant, self.seen.as_ref()?.cell))
     }
 
-    pub(super) fn full(&self) -> Option<&FullStatus> {
+    pub(crate) fn full(&self) -> Option<&FullStatus> {
         Some(&self.seen.as_ref()?.full)
     }
 
     pub(super) fn is_new(&self) -> bool {
         self.full().is_none_or(has_never_started)
     }
-}
-
-pub(crate) fn has_never_started(full: &FullStatus) -> bool {
-    full.rollout.as_ref().is_some_and(|rollout| rollout.phase() == Phase::Staged)
 }
 
 pub(super) fn revision(full: &FullStatus) -> Revision {

@@ -15,7 +15,7 @@ use crate::{
 
 impl Plan {
     /// Deletes the tiers that are not in this record, once all steps have succeeded.
-    pub(super) fn retire_others(&mut self, group: &Group, record: &Record) -> Result<(), Failure> {
+    pub(crate) fn retire_others(&mut self, group: &Group, record: &Record) -> Result<(), Failure> {
         for part in self.parts.iter_mut().filter(|part| group.tier(&part.name).is_some() && !record.lists(&part.name)) {
             if part.tenant.delegation.is_some() && group.staged.contains(&part.name) {
                 continue;
@@ -104,7 +104,7 @@ impl Group {
     }
 
     /// A deleted tier that last ran this deploy, if its name is free.
-    pub(super) async fn revivable(&self, name: &str, deploy: &str) -> Result<Option<Member>, Failure> {
+    pub(crate) async fn revivable(&self, name: &str, deploy: &str) -> Result<Option<Member>, Failure> {
         if find(&self.main.app.control, &self.main.app.tenant, name).await?.is_some() {
             return Ok(None);
         }

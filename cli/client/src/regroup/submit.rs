@@ -49,7 +49,7 @@ impl Plan {
         let cell = cell.parse().expect("a node names cells by their ids");
         group::check_owner(control, cell, &new.release).await?;
         let full = control.full_status(cell).await?;
-        if !super::plan::has_never_started(&full) {
+        if !group::has_never_started(&full) {
             return Err(changed_meanwhile(&part.name));
         }
         part.see(cell, full);

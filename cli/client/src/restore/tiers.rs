@@ -17,9 +17,9 @@ use crate::{
     bundle::attachments,
     ceiling, deletion,
     failure::{Exit, Failure},
-    group::{Group, Member, Record, record::Tier},
+    group::{Group, Member, Record, has_never_started, record::Tier},
     project::{tier_files, used_secrets},
-    regroup::plan::{Act, NewRelease, Plan, has_never_started},
+    regroup::plan::{Act, NewRelease, Plan},
     secrets::Values,
 };
 

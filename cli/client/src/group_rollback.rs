@@ -3,11 +3,11 @@
 use bocage_api::app::{Applied, Release};
 use bocage_protocol::{cell::TokenRole, internal::group_operation::Kind};
 
-use super::plan::{Act, MAIN, Plan};
 use crate::{
     difference::{self, Difference},
     failure::{Exit, Failure},
     group::{Group, Retained},
+    regroup::plan::{Act, MAIN, Plan},
     restore::Placement,
 };
 
