@@ -138,6 +138,9 @@ pub(crate) enum Verb {
     Configure(verb::configure::Configure),
     /// Restart an app's instances
     Restart(verb::restart::Restart),
+    /// Purge an app's edge cache
+    #[command(subcommand)]
+    Cache(verb::cache::CacheVerb),
     /// List an app's retained releases
     Releases(verb::releases::Releases),
     /// Roll back to an earlier release

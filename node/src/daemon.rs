@@ -12,6 +12,7 @@ use std::{
 };
 
 use bocage_protocol::{
+    capacity::Capabilities,
     cell::{Applied, Query, Write},
     command::{Command, Reply},
     config::Config,
@@ -34,6 +35,7 @@ use crate::{
     apps::{Apps, Host},
     backups::Backups,
     billing::Billing,
+    caching::Caching,
     clock::{self, Clock},
     content::{self, Contents},
     control::{self, Control, auth::Door},
@@ -257,6 +259,7 @@ impl Daemon {
         };
         let workloads =
             Arc::new(Workloads::new(host.clone(), &hosting, origins, runtime.clone(), contents.clone(), inlet.clone()));
+        host.provide(Capabilities::REMOTE_CACHE.when(!hosting.public.addresses.is_empty() && https.is_some()));
         let hoster =
             Arc::new(Hoster::open(&folder, workloads.clone(), runtime.clone(), leaving.clone(), &mut registry)?);
         let billing = Arc::new(Billing::open(&folder, host.clone()).map_err(io("the billing directory"))?);
@@ -329,6 +332,8 @@ impl Daemon {
         let entry = entry.trusting(hosting.edge.trusted_proxies).with_frontend(public.clone());
         let entry = workloads.buckets.serve_at(entry.with_metrics(&mut registry), &settings.mesh.zone);
         workloads.containers.serve_hairpins_at(&entry, leaving.clone());
+        let caching = Arc::new(Caching::new(public.clone(), workloads.instances.clone(), entry.caches()));
+        hoster.caching.get_or_init(|| caching.clone());
         let porch = Arc::new(edge::Porch::new(me, front, leaving.clone()).with_entry(entry.clone()));
         let (leaves, left) = watch::channel(false);
         let control = Arc::new(Control {
@@ -356,12 +361,14 @@ impl Daemon {
             contracts: contracts.clone(),
             backups: backups.clone(),
             customers: customers.clone(),
+            caching: caching.clone(),
         };
         let servers = Servers { control, services: services.clone(), entry, porch, leaving };
         servers.spawn(&tasks, Ports { edge: edge_port, https, dns, control: control_port, socket });
         workloads.instances.spawn_tasks(&workloads.drivers);
         tasks.spawn("TCP ports", services, |services| services.public.serve_tcp(services.workloads));
         tasks.spawn("certificates", public, Public::run);
+        tasks.spawn("caches", caching, Caching::run);
         tasks.spawn("S3 certificate", s3_endpoint, crate::public::s3::Endpoint::run);
         tasks.spawn("pause", hoster.clone(), Hoster::follow_pauses);
         tasks.spawn("hoster", hoster, Hoster::run);

@@ -40,6 +40,7 @@ pub mod hosting;
 // Services for tenants and the hoster.
 mod outbound;
 pub mod public;
+mod caching;
 pub mod history;
 mod erasure;
 pub mod backups;

@@ -31,6 +31,7 @@ pub mod survey;
 pub mod metering;
 mod balance;
 mod recruit;
+mod recruit_caches;
 mod reserve;
 pub mod bundle;
 

@@ -70,6 +70,7 @@ use crate::{
     reach::{self, Reach, Wanter},
     record::{Keyring, Kind, Shared},
     recruit::Recruiter,
+    recruit_caches::CacheRecruiter,
     refusal::Refusal,
     reserve::Reserves,
     route::{self, Router},
@@ -186,6 +187,7 @@ pub struct Node {
     surveyor: Surveyor,
     balance: Balance,
     recruiter: Recruiter,
+    cache_recruiter: CacheRecruiter,
     reserves: Reserves,
     ties: Ties,
     /// Whose presences the cells here listen to: their members and hosts.
@@ -251,6 +253,7 @@ impl Node {
             surveyor: Surveyor::new(me, mesh, identity.certificate().jurisdiction),
             balance: Balance::new(seed.split("balance"), now),
             recruiter: Recruiter::default(),
+            cache_recruiter: CacheRecruiter::default(),
             reserves: Reserves::new(me),
             ties: Ties::default(),
             watched: Ties::default(),
@@ -591,7 +594,7 @@ impl Node {
             }
             cell::Output::Described(description) => {
                 self.tell_meters(billing::Event::Changed(cell));
-                if description.policy.is_bucket() {
+                if description.policy.is_bucket() || self.cache_recruiter.concerns(&description) {
                     self.hand(HandOver::Recruiter(recruiting::Event::Changed(cell)));
                 }
                 self.app_changed(cell);

@@ -8,7 +8,8 @@ use std::{
 use bocage_api::rollout::Contents;
 use bocage_protocol::{
     cell::Release,
-    network::{NETWORK_VARIABLE, Network, Route},
+    internal::{cache::Settings as CacheSettings, is_setting},
+    network::{Network, Route},
     placement::Policy,
 };
 use bocage_workload::{MountSource, Service};
@@ -142,7 +143,17 @@ impl Settings {
         all.show("near", list(&network.near));
         network.routes.iter().for_each(|it| all.hide(&format!("route {}", route(it)), it));
         network.tcp.iter().for_each(|it| all.hide(&format!("public TCP to {}", it.to), it));
-        for (name, value) in env.iter().filter(|(name, _)| name != NETWORK_VARIABLE) {
+        if let Some(cache) = CacheSettings::of(env) {
+            let period = |seconds| say::period(std::time::Duration::from_secs(seconds));
+            all.show("cache.size", say::in_bytes(cache.size_bytes));
+            all.show("cache.stale", period(cache.stale_seconds));
+            all.show("cache.at", list(&cache.at));
+            all.show("cache.exclude", list(cache.exclude.iter().map(|path| format!("{path}/"))));
+            all.hide("cache.ignore_cookies", &cache.ignored_cookies);
+            all.hide("cache.ignore_parameters", &cache.ignored_parameters);
+            cache.paths.iter().for_each(|(path, seconds)| all.show(&format!("cache of {path}/"), period(*seconds)));
+        }
+        for (name, value) in env.iter().filter(|(name, _)| !is_setting(name)) {
             all.hide(&format!("env.{name}"), value);
         }
         all

@@ -13,7 +13,17 @@ use crate::{
 };
 
 /// Manifest keys for which a single value stands for a list of one.
-const LISTS: [&str; 5] = ["place.home", "place.away", "domains.names", "recovery.operators", "tcp.allow"];
+const LISTS: [&str; 9] = [
+    "place.home",
+    "place.away",
+    "domains.names",
+    "recovery.operators",
+    "tcp.allow",
+    "cache.at",
+    "cache.exclude",
+    "cache.ignore_cookies",
+    "cache.ignore_parameters",
+];
 
 impl Translator<'_> {
     pub(crate) fn extension(&mut self) {
@@ -56,6 +66,10 @@ impl Translator<'_> {
             "start_timeout" => self.project.app.start_timeout_ms = node.millis()?,
             "home" | "away" | "voters" | "max_price" | "allow_degraded" => self.set("place", key, node)?,
             "domains" if !node.is_map() => self.set(key, "names", node)?,
+            "cache" if !node.is_map() => {
+                let is_on = node.boolean().map_err(|_| node.expected("settings", "`paths: { /: 30s }`, or true"))?;
+                self.project.settings.extend(is_on.then(|| (key.into(), toml::Table::new().into())));
+            }
             "routes" | "tcp" | "allow_from" => {
                 let entries = node.items().iter().map(|it| self.toml(key, it)).collect::<Result<_>>()?;
                 self.project.settings.insert(key.into(), toml::Value::Array(entries));

@@ -16,8 +16,9 @@ use bocage_protocol::{
     app::Kind,
     capacity::Capabilities,
     cell::{Release, TenantAction, rollout::Intent},
+    internal::is_setting,
     manifest::Manifest,
-    network::{NETWORK_VARIABLE, Network},
+    network::Network,
     placement::Policy,
 };
 use clap::Args;
@@ -228,7 +229,7 @@ impl Settings {
             away: texts(&policy.away),
             max_price: policy.max_price.map(|it| it.to_string()),
             allow_from: texts(&Network::of(env).allow_from),
-            env: env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect(),
+            env: env.iter().filter(|(name, _)| !is_setting(name)).cloned().collect(),
         }
     }
 

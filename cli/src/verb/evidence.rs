@@ -176,11 +176,14 @@ fn shown(FullReport { report, erasures, faults, .. }: &FullReport) -> String {
     };
     let erased = |node| erasures.iter().flatten().find(|it| it.node_id == node)?.erased.as_deref();
     let has_deleted_shards = |site: &str| erasures.is_some() && site.ends_with(Location::OF_SHARDS);
+    let is_cache = |site: &str| site.ends_with(Location::OF_CACHE);
+    let signs_nothing = |site: &str| has_deleted_shards(site) || erasures.is_some() && is_cache(site);
     let rows = report.holders.iter().map(|it| {
         let (open, erased) =
-            if has_deleted_shards(&it.site) { ("not reported", None) } else { ("still held", erased(it.node_id)) };
+            if signs_nothing(&it.site) { ("not reported", None) } else { ("still held", erased(it.node_id)) };
+        let role = if is_cache(&it.site) { "cache" } else { &it.role };
         [
-            it.role.clone() + if it.intermittent { " (at times)" } else { "" },
+            role.to_owned() + if it.intermittent { " (at times)" } else { "" },
             it.operator.clone(),
             it.jurisdiction.clone(),
             it.site.clone(),
@@ -214,6 +217,9 @@ fn shown(FullReport { report, erasures, faults, .. }: &FullReport) -> String {
     }
     if report.holders.iter().any(|it| has_deleted_shards(&it.site)) {
         lines.push("Holders of shards sign no confirmation. Only the members had the keys to them.".into());
+    }
+    if report.holders.iter().any(|it| is_cache(&it.site)) {
+        lines.push("A cache holds public pages and decrypts its visitors' traffic. It has no data or secrets.".into());
     }
     lines.extend(report.single_operator.then(|| say::red(&format!("Note that {SINGLE_OPERATOR}."))));
     say::lines(&lines)

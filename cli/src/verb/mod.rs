@@ -26,6 +26,7 @@ pub(crate) mod runner;
 pub(crate) mod scale;
 pub(crate) mod configure;
 pub(crate) mod restart;
+pub(crate) mod cache;
 pub(crate) mod releases;
 pub(crate) mod rollback;
 pub(crate) mod kv;
@@ -153,6 +154,7 @@ fn dispatch(verb: Verb, at: &Invocation) -> Result<ExitCode, Failure> {
         Verb::Runner(runner) => runner.run(at),
         Verb::Scale(scale) => wait(scale.run(at)),
         Verb::Configure(configure) => wait(configure.run(at)),
+        Verb::Cache(cache) => wait(cache.run(at)),
         Verb::Restart(restart) => wait(restart.run(at)),
         Verb::Releases(releases) => wait(releases.run(at)),
         Verb::Rollback(rollback) => wait(rollback.run(at)),

@@ -115,6 +115,9 @@ pub fn word(incident: &Incident, by: &Location) -> Option<Worded> {
             let why = fault.map(|it| format!(": it {}", holder_fault(it))).unwrap_or_default();
             (INFO, format!("{} no longer holds shards of the bucket{why}.", place(at)))
         }
+        Incident::CachePurged => (INFO, "The cache was purged.".into()),
+        Incident::CacheAdded { at } => (INFO, format!("{} caches pages, and has the app's TLS keys.", place(at))),
+        Incident::CacheRemoved { at, why } => (INFO, format!("{} no longer caches pages: {}.", place(at), clause(why))),
         Incident::RetentionSet { period, purged } => {
             let kept = match period.as_secs() {
                 0 => "no snapshots".into(),

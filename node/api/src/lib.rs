@@ -35,6 +35,7 @@ pub mod operations;
 pub mod group_operations;
 pub mod contracts;
 pub mod rollout;
+pub mod cache;
 pub mod changes;
 pub mod recover;
 pub mod deleted;

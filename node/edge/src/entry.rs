@@ -1,7 +1,7 @@
 //! A request from outside: find out whom it is for, do what the route table decides, until there is an answer.
 use std::{
     net::IpAddr,
-    sync::Arc,
+    sync::{Arc, OnceLock, Weak},
     time::{Duration, Instant},
 };
 
@@ -25,6 +25,7 @@ use crate::{
     Directed, Limiter, Peers, Portal, Storage, TrustedProxy,
     admission::{self, Visitor},
     body::{self, Body, KEPT_BYTES_MAX, Keeping, Replay},
+    cache::Caches,
     forward::Forwarder,
     frontend::{self, Frontend},
     headers,
@@ -47,7 +48,7 @@ pub struct Entry {
     pub(super) me: NodeId,
     name: headers::NodeName,
     node: NodeHandle,
-    forwarder: Forwarder,
+    pub(super) forwarder: Forwarder,
     runtime: Arc<dyn Runtime>,
     /// Memory for bodies that are kept for a repetition.
     kept: Arc<Semaphore>,
@@ -59,6 +60,19 @@ pub struct Entry {
     portals: Vec<Arc<dyn Portal>>,
     storage: Option<Box<dyn Storage>>,
     metrics: Option<Metrics>,
+    pub(super) caches: Arc<Caches>,
+    /// Fills of a cache outlive their requests.
+    this: OnceLock<Weak<Self>>,
+}
+
+/// A request that has passed admission, without its body.
+pub(super) struct Admitted<'a> {
+    pub(super) host: &'a str,
+    pub(super) parts: &'a Parts,
+    pub(super) trace: TraceId,
+    pub(super) upgrade: Option<hyper::upgrade::OnUpgrade>,
+    /// The machine has just been asked for its route.
+    pub(super) is_resolved: bool,
 }
 
 /// What became of one attempt.
@@ -91,6 +105,8 @@ impl Entry {
             portals: Vec::new(),
             storage: None,
             metrics: None,
+            caches: Arc::default(),
+            this: OnceLock::new(),
         }
     }
 
@@ -137,6 +153,18 @@ impl Entry {
     #[must_use]
     pub fn with_storage(self, storage: impl Storage + 'static) -> Self {
         Self { storage: Some(Box::new(storage)), ..self }
+    }
+
+    /// The apps' caches, which it starts to use. For Bocage's own crates.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn caches(self: &Arc<Self>) -> Arc<Caches> {
+        self.this.get_or_init(|| Arc::downgrade(self));
+        self.caches.clone()
+    }
+
+    pub(super) fn shared(&self) -> Option<Arc<Self>> {
+        self.this.get()?.upgrade()
     }
 
     /// Answers one request.
@@ -191,6 +219,8 @@ impl Entry {
         }
         let mut table = self.node.table();
         let mut known = route_in(&table, host);
+        let remote = if known.is_none() { self.caches.remote_route(host) } else { None };
+        known = known.or(remote.as_ref());
         let directed = match self.storage.as_deref().filter(|_| is_s3 || known.is_none()) {
             Some(storage) => storage.direct(host, request).await,
             None => Directed::Route(None, request),
@@ -205,11 +235,9 @@ impl Entry {
             known = route_in(&table, host);
         }
         let trace = headers::trace(&mut parts.headers);
-        let policy = |route: Option<&Arc<AppRoute>>| route.map(|route| route.http).unwrap_or_default();
-        let mut attempt = Attempt::default();
         // Resolved before the body is read, because the route says how long to wait for it.
-        if known.is_none() {
-            attempt.resolved = true;
+        let is_resolved = known.is_none();
+        if is_resolved {
             if let Err(refusal) = self.resolve(host, trace, RESOLVE_MAX).await {
                 return problem(&refusal);
             }
@@ -224,7 +252,30 @@ impl Entry {
         {
             return response;
         }
-        let upload = Activity::new(policy(known).idle_timeout);
+        let admitted = Admitted { host, parts: &parts, trace, upgrade, is_resolved };
+        match known.filter(|route| route.http.cache_generation.is_some()) {
+            Some(route) => Box::pin(self.through_cache(route, admitted, body, began)).await,
+            None => self.deliver_by(table.clone(), known.cloned(), admitted, body).await,
+        }
+    }
+
+    pub(super) async fn deliver(&self, admitted: Admitted<'_>, body: Body) -> Response<Body> {
+        let table = self.node.table();
+        let known = route_in(&table, admitted.host).cloned();
+        self.deliver_by(table, known, admitted, body).await
+    }
+
+    /// Does what the route table decides, until there is a response. `known` is the request's route in `table`.
+    async fn deliver_by(
+        &self,
+        mut table: Arc<Table>,
+        mut known: Option<Arc<AppRoute>>,
+        Admitted { host, parts, trace, upgrade, is_resolved }: Admitted<'_>,
+        body: Body,
+    ) -> Response<Body> {
+        let policy = |route: Option<&Arc<AppRoute>>| route.map(|route| route.http).unwrap_or_default();
+        let mut attempt = Attempt { resolved: is_resolved, ..Attempt::default() };
+        let upload = Activity::new(policy(known.as_ref()).idle_timeout);
         let mut body = match Replay::within(&upload, body, &self.kept).await {
             Some(Ok(body)) => body,
             Some(Err(_)) => return body_interrupted(),
@@ -245,8 +296,9 @@ impl Entry {
             let newest = self.node.table();
             if !Arc::ptr_eq(&newest, &table) {
                 table = newest;
-                known = route_in(&table, host);
+                known = route_in(&table, host).cloned();
             }
+            let known = known.as_ref();
             if known.is_some_and(|route| self.denylist.borrow().covers(route)) {
                 return crate::denylist::response();
             }
@@ -270,8 +322,7 @@ impl Entry {
                 Decision::Go(target)
                     if parts.extensions.get().is_some_and(|Secured(cell)| *cell != target.instance.cell) =>
                 {
-                    let refusal = Refusal::definite(Code::Invalid, format!("this TLS connection is not for {host}"));
-                    return last.unwrap_or_else(|| with_status(StatusCode::MISDIRECTED_REQUEST, &refusal));
+                    return last.unwrap_or_else(|| misdirected(host));
                 }
                 Decision::Go(target) => {
                     let Some(sent) = body.take() else {
@@ -279,7 +330,7 @@ impl Entry {
                         return last.unwrap_or_else(|| problem(&Refusal::indefinite(Code::Unreachable, detail)));
                     };
                     let in_flight = self.load.begin(target.instance);
-                    let mut request = copy_of(&parts, sent);
+                    let mut request = copy_of(parts, sent);
                     let to_app = upgrade.as_ref().map(|_| websocket::offer(&mut request));
                     match self.attempt(request.map(|body| upload.watch(body)), &target, trace, http.idle_timeout).await
                     {
@@ -346,13 +397,14 @@ impl Entry {
     }
 
     pub(super) async fn find(&self, host: &str) -> Option<Arc<AppRoute>> {
-        if self.known(host).is_none() {
-            self.resolve(host, TraceId::default(), RESOLVE_MAX).await.ok()?;
+        if let Some(route) = self.known(host).or_else(|| self.caches.remote_route(host)) {
+            return Some(route);
         }
+        self.resolve(host, TraceId::default(), RESOLVE_MAX).await.ok()?;
         self.known(host)
     }
 
-    fn known(&self, host: &str) -> Option<Arc<AppRoute>> {
+    pub(super) fn known(&self, host: &str) -> Option<Arc<AppRoute>> {
         route_in(&self.node.table(), host).cloned()
     }
 
@@ -386,7 +438,12 @@ fn route_in<'a>(table: &'a Table, host: &str) -> Option<&'a Arc<AppRoute>> {
     table.of_cell(table.route(host)?.cell)
 }
 
-fn copy_of(parts: &Parts, body: Body) -> Request<Body> {
+pub(super) fn misdirected(host: &str) -> Response<Body> {
+    let refusal = Refusal::definite(Code::Invalid, format!("this TLS connection is not for {host}"));
+    with_status(StatusCode::MISDIRECTED_REQUEST, &refusal)
+}
+
+pub(super) fn copy_of(parts: &Parts, body: Body) -> Request<Body> {
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = parts.uri.clone();

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The edge executes what `bocage_protocol::route` decides; a retry, a wait, a refusal is never its own idea.
-//! Before a request first waits, it is offered to a `standby`.
+//! Before a request first waits, it is offered to a `standby`. An app's `cache` comes before all of that.
 mod tls;
 mod hairpin;
 mod entry;
@@ -21,6 +21,7 @@ mod proxy;
 mod limiter;
 mod load;
 mod standby;
+mod cache;
 mod forward;
 mod pool;
 mod multiplex;
@@ -75,6 +76,12 @@ pub use storage::{Directed, Storage};
 pub use tls::{TlsEdge, Unnamed};
 pub use upstream::Upstream;
 pub use websocket::{is_websocket, map_incoming};
+
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::cache::{Accounts, AppCache, Caches, Counts, Plan as CachePlan, Saved, fuzz as fuzz_cache_fields};
+}
 
 /// Connections of clients at once; a further one is closed.
 const CONNECTIONS_MAX: usize = 4_096;

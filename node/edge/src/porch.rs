@@ -1,4 +1,5 @@
-//! The other end of a forward: a peer's edge hands over a request for an instance on this node. It is never passed on.
+//! The other end of a forward: a peer's edge hands over a request for an instance on this node. It is never passed on,
+//! unless it is for the node's cache.
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bocage_node_core::{
@@ -12,7 +13,7 @@ use bocage_protocol::{
     placement::HttpPolicy,
     refusal::{Code, Refusal},
 };
-use futures::StreamExt as _;
+use futures::{StreamExt as _, future::OptionFuture};
 use http::{HeaderMap, HeaderValue, Request, Response, uri::Scheme};
 use hyper::body::Incoming;
 use hyper_util::{
@@ -24,6 +25,7 @@ use crate::{
     CONNECTIONS_MAX, CONNECTIONS_PER_SOURCE_MAX, Entry, PARSED_FIELDS_MAX, PeerStream, Peers, admission,
     batched::Batched,
     body::{Body, boxed, for_method},
+    cache::CACHED,
     frontend, full, headers, local, pool,
     problem::problem,
     tls,
@@ -148,6 +150,9 @@ impl Porch {
         // A node that stops begins nothing: another instance is asked, or this one after its restart.
         let served = if self.leaving.is_closing() {
             Err(RunError::NotRunning)
+        } else if instance.number == CACHED {
+            let answering = self.entry.as_ref().map(|entry| Box::pin(entry.answer_diverted(instance.cell, parts)));
+            OptionFuture::from(answering).await.flatten().ok_or(RunError::NotRunning)
         } else {
             let trace = headers::trace(&mut parts.headers);
             let request = Request::from_parts(

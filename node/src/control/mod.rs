@@ -37,6 +37,7 @@ mod routes;
 mod containers;
 mod traffic;
 mod samples;
+mod caching;
 pub mod trees;
 pub(crate) mod operations;
 pub mod tunnel;
@@ -161,6 +162,7 @@ pub(crate) struct Services {
     pub(crate) contracts: Arc<crate::contracts::Contracts>,
     pub(crate) backups: Arc<crate::backups::Backups>,
     pub(crate) customers: Arc<crate::customers::CustomerService>,
+    pub(crate) caching: Arc<crate::caching::Caching>,
 }
 
 type Local = axum::Extension<Arc<Workloads>>;
@@ -177,6 +179,7 @@ impl Services {
             .layer(axum::Extension(self.contracts.clone()))
             .layer(axum::Extension(self.backups.clone()))
             .layer(axum::Extension(self.customers.clone()))
+            .layer(axum::Extension(self.caching.clone()))
     }
 }
 

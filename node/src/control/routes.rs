@@ -128,6 +128,7 @@ fn openapi() -> utoipa::openapi::OpenApi {
         super::rollout::Api::openapi(),
         super::traffic::Api::openapi(),
         super::samples::Api::openapi(),
+        super::caching::Api::openapi(),
         super::backups::Api::openapi(),
         super::parts::Api::openapi(),
         super::operations::Api::openapi(),
@@ -167,6 +168,7 @@ fn on_one_node(control: &Shared) -> Router<Shared> {
         .merge(volumes::routes())
         .merge(super::traffic::routes())
         .merge(super::samples::routes())
+        .merge(super::caching::routes())
         .merge(super::parts::routes())
         .merge(super::operations::member_routes())
         .merge(super::reseal::routes())
@@ -264,6 +266,7 @@ pub(super) fn peer_router(control: Shared) -> Router {
         .route(crate::contracts::PEER_PATH, post(contracts::from_peer))
         .route(crate::history::log_copies::PEER_PATH, post(super::logs::copy))
         .merge(super::samples::peer_routes())
+        .merge(super::caching::peer_routes())
         .route(crate::customers::reports::PEER_PATH, post(super::customers::for_peer))
         .route(crate::apps::possession::PEER_PATH, post(trees::exchange_proofs))
         .route(crate::backups::operation::PEER_PATH, post(super::operations::copy_for_peer))

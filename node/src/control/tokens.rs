@@ -75,7 +75,8 @@ fn least_role(method: &str, route: &[&str]) -> Option<TokenRole> {
             | [
                 "nodes",
                 _,
-                "services" | "settled" | "spare-memory" | "traffic" | "transfer" | "samples" | "access-log" | "volumes",
+                "services" | "settled" | "spare-memory" | "traffic" | "transfer" | "samples" | "cache" | "access-log"
+                | "volumes",
             ]
             | ["nodes", _, "volumes", "deleted"],
         ) => Some(Viewer),

@@ -189,9 +189,10 @@ impl Conditions {
         to.evicted = self.evicted.iter().map(|(cell, it)| (*cell, it.reason.clone())).collect();
         let default = self.default_quota.or((!is_only_operator).then_some(Quota::INITIAL));
         to.quota = default.filter(|quota| *quota != Quota::UNLIMITED).zip(offer).map(|(quota, offer)| quota.of(offer));
-        let shard_bytes = to.shard_bytes();
+        let (shard_bytes, remote_caches) = (to.shard_bytes(), to.remote_caches());
         to.quotas = self.quotas.iter().filter_map(|(tenant, quota)| Some((*tenant, quota.of(offer?)))).collect();
         to.set_shard_bytes(shard_bytes);
+        to.set_remote_caches(remote_caches);
     }
 }
 

@@ -59,6 +59,8 @@ pub(crate) struct Hoster {
     has_warmed_up: AtomicBool,
     gauges: metrics::Gauges,
     pausing: pause::Pausing,
+    /// Set once the edge exists.
+    pub(crate) caching: std::sync::OnceLock<Arc<crate::caching::Caching>>,
     state: Mutex<State>,
 }
 
@@ -88,6 +90,7 @@ impl Hoster {
         };
         state.apply(&host);
         Ok(Self {
+            caching: std::sync::OnceLock::new(),
             pausing: pause::Pausing::new(host.apps.me),
             host,
             workloads,

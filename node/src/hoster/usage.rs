@@ -27,9 +27,9 @@ pub struct HostedApp {
     pub tenant_id: String,
     pub tenant_alias: Option<String>,
     pub domains: Vec<String>,
-    /// `component`, `site`, `container` or `bucket`.
+    /// `component`, `site`, `container` or `bucket`, or `cache` for a remote cache.
     pub kind: String,
-    /// `leader`, `voter` or `learner`, or `shards` for a holder of a bucket's cold data. Null without a replica.
+    /// `leader`, `voter` or `learner`, `shards` for a holder of a bucket's cold data, or `cache`. Null without a replica.
     pub replica: Option<String>,
     /// The state of each: `starting`, `running`, `stopping` or `failed`.
     pub instances: Vec<String>,
@@ -97,13 +97,13 @@ impl Hoster {
     /// Sorted by tenant and name.
     pub(crate) async fn hosted(&self) -> Result<Vec<HostedApp>, Refusal> {
         let (mut hosted, roll) = (self.list(self.descriptions().await?).await?, self.roll().await?);
-        let conditions = self.host.conditions.borrow();
+        let conditions = self.host.conditions.borrow().clone();
+        let alias_of = |tenant| roll.aliases.iter().find(|(_, it)| it.holder == tenant).map(|(name, _)| name.clone());
         hosted.extend(self.workloads.buckets.held_shards().into_iter().map(|it| HostedApp {
             app: it.app,
             cell: it.cell.to_string(),
             tenant_id: it.tenant.to_string(),
-            tenant_alias:
-                roll.aliases.iter().find(|(_, alias)| alias.holder == it.tenant).map(|(name, _)| name.clone()),
+            tenant_alias: alias_of(it.tenant),
             domains: Vec::new(),
             kind: Kind::Bucket.name().into(),
             replica: Some("shards".into()),
@@ -119,6 +119,34 @@ impl Hoster {
                 written_bytes: Some(0),
             },
             traffic: Some(Transfer::default()),
+            eviction: conditions.objection(it.tenant, it.cell).map(Into::into),
+            evictable: true,
+            kept_until_ms: None,
+        }));
+        hosted.extend(self.caching.get().iter().flat_map(|caching| caching.cached_apps()).map(|it| HostedApp {
+            app: it.app,
+            cell: it.cell.to_string(),
+            tenant_id: it.tenant.to_string(),
+            tenant_alias: alias_of(it.tenant),
+            domains: it.hosts,
+            kind: "cache".into(),
+            replica: Some("cache".into()),
+            instances: Vec::new(),
+            health: None,
+            reserved: Amounts {
+                cpu_millis: it.reserved.cpu_millis,
+                memory_bytes: it.reserved.memory_bytes,
+                disk_bytes: it.reserved.disk_bytes,
+            },
+            used: Measured {
+                cpu_micros: Some(0),
+                memory_bytes: Some(it.stored_bytes),
+                release_bytes: 0,
+                volume_bytes: Some(0),
+                object_bytes: it.stored_bytes,
+                written_bytes: Some(0),
+            },
+            traffic: Some(self.host.meters.total_of(it.cell)),
             eviction: conditions.objection(it.tenant, it.cell).map(Into::into),
             evictable: true,
             kept_until_ms: None,

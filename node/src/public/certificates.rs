@@ -8,6 +8,7 @@ use bocage_protocol::{
     cell::Description,
     id::NodeId,
     identity::Keypair,
+    internal::cache::Cache,
     time::{Timestamp, millis},
 };
 use bocage_tls::Identity;
@@ -23,6 +24,10 @@ const KEYED_INSTANCES_MAX: usize = 32;
 pub(crate) fn holders(app: &Description) -> Holders {
     let leases = app.leases.iter().take(KEYED_INSTANCES_MAX).map(|it| (it.node, it.sealing));
     leases.chain(app.members.iter().map(|it| (it.node, it.sealing))).collect()
+}
+
+pub(super) fn remote_caches(app: &Description) -> Holders {
+    Cache::of(app).unwrap_or_default().serving().map(|remote| (remote.at.node, remote.sealing)).collect()
 }
 
 pub(crate) fn seal(identity: &Identity, names: &[String], source: Source, by: NodeId, to: &Holders) -> Certificate {
@@ -44,12 +49,15 @@ pub(crate) fn unseal(sealed: &SealedKey, keys: &Keypair) -> Option<Vec<u8>> {
 }
 
 /// Follows a change of the app's nodes. A key that none of them can open is dropped, so that it is replaced.
-pub(super) fn share(all: &mut Certificates, keys: &Keypair, holders: &Holders) {
-    let share = |sealed: &mut SealedKey| {
-        reseal(sealed, keys, holders);
+/// Remote `caches` get the certificates in use, and no account.
+pub(super) fn share(all: &mut Certificates, keys: &Keypair, holders: &Holders, caches: &Holders) {
+    let share_with = |sealed: &mut SealedKey, readers: &Holders| {
+        reseal(sealed, keys, readers);
         sealed.wraps.keys().any(|node| holders.contains_key(node))
     };
-    all.issued.retain_mut(|certificate| share(&mut certificate.pem));
+    let share = |sealed: &mut SealedKey| share_with(sealed, holders);
+    let servers = holders.iter().chain(caches).map(|(node, key)| (*node, *key)).collect();
+    all.issued.retain_mut(|certificate| share_with(&mut certificate.pem, &servers));
     all.accounts.retain(|_, account| {
         account.next.take_if(|next| !share(next));
         share(&mut account.secret)
@@ -99,11 +107,23 @@ mod tests {
         let issued = all.issued[0].not_before;
         let readers = |all: &Certificates| [1, 2, 3].map(|it| unseal(&all.issued[0].pem, &node(it)).is_some());
         assert_eq!(readers(&all), [true, true, false]);
-        share(&mut all, &node(1), &nodes(&[1, 2, 3]));
+        share(&mut all, &node(1), &nodes(&[1, 2, 3]), &nodes(&[]));
         assert_eq!((readers(&all), all.due("a.test")), ([true; 3], issued + Duration::from_hours(60 * 24)));
-        share(&mut all, &node(3), &nodes(&[2, 3]));
+        share(&mut all, &node(3), &nodes(&[2, 3]), &nodes(&[]));
         assert_eq!((readers(&all), all.due("a.test")), ([false, true, true], issued + Duration::from_hours(48)));
-        share(&mut all, &node(4), &nodes(&[4]));
+        share(&mut all, &node(4), &nodes(&[4]), &nodes(&[]));
         assert_eq!(all.due("a.test"), Timestamp(0));
+    }
+
+    #[test]
+    fn a_remote_cache_opens_no_account_and_its_departure_rotates_the_key() {
+        let mut all = Certificates::default();
+        all.install(certificate(&["a.test"], Source::Acme));
+        all.add_account("ca", "uri", Sealed::new(b"account", &nodes(&[1, 2])).0);
+        share(&mut all, &node(1), &nodes(&[1, 2]), &nodes(&[3]));
+        let opens = |sealed: &SealedKey| unseal(sealed, &node(3)).is_some();
+        assert_eq!((opens(&all.issued[0].pem), opens(&all.accounts["ca"].secret)), (true, false));
+        share(&mut all, &node(1), &nodes(&[1, 2]), &nodes(&[]));
+        assert_eq!(all.due("a.test"), all.issued[0].not_before + Duration::from_hours(48));
     }
 }

@@ -22,7 +22,7 @@ use tokio::time::sleep;
 
 use super::{
     Public,
-    certificates::{holders, identity, share},
+    certificates::{holders, identity, remote_caches, share},
     tcp::Entrance,
 };
 use crate::time;
@@ -127,7 +127,7 @@ impl Public {
             None => self.setup.is_in_zone(name) || app.domains.contains(name),
         });
         after.retire(&before.issued, time::now());
-        share(&mut after, &apps.keys, &holders(app));
+        share(&mut after, &apps.keys, &holders(app), &remote_caches(app));
         (after != before).then(|| after.replacing(app).action())
     }
 

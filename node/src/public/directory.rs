@@ -29,7 +29,7 @@ impl Directory for Public {
             match name.strip_suffix(&self.setup.zone.name).map(|labels| labels.matches('.').count()) {
                 // The apex and tenants' labels are the parents of apps' names.
                 Some(0 | 1) => Lookup::Addresses(Vec::new()),
-                Some(2 | 3) => self.addresses_of(&name).await,
+                Some(2 | 3) => self.addresses_near(&name).await,
                 _ => Lookup::Missing,
             }
         })
@@ -37,6 +37,23 @@ impl Directory for Public {
 }
 
 impl Public {
+    /// A remote cache near this nameserver comes first, unless it is cut off from a home that this node reaches.
+    async fn addresses_near(&self, host: &str) -> Lookup {
+        let caches = self.caches_of(host);
+        if !caches.connected.is_empty() {
+            return Lookup::Addresses(caches.connected);
+        }
+        let table = self.host.apps.node.table();
+        let reaches_home = || table.route(host).is_some_and(|route| route.targets.iter().any(|target| target.up));
+        if !caches.cut_off.is_empty() && !reaches_home() {
+            return Lookup::Addresses(caches.cut_off);
+        }
+        match self.addresses_of(host).await {
+            Lookup::Unavailable if !caches.cut_off.is_empty() => Lookup::Addresses(caches.cut_off),
+            found => found,
+        }
+    }
+
     pub(crate) async fn addresses_of(&self, host: &str) -> Lookup {
         let node = &self.host.apps.node;
         if node.table().route(host).is_none()

@@ -3,7 +3,7 @@
 //! An app's certificates are one record in its cell. `certificates` seals their keys, `custody` shares them, and
 //! `issuer` orders them. `survey` asks an app's nodes what they serve, for redirects, challenges and the DNS
 //! `directory`. `ownership` checks domains for the router, and [`invites`] admits tenants. `tcp` serves public
-//! TCP ports, and `addresses` lists them with the routes.
+//! TCP ports, and `addresses` lists them with the routes. `nearby` connects remote caches to TLS and DNS.
 
 mod accounts;
 mod setup;
@@ -16,6 +16,7 @@ pub(crate) mod own_certificate;
 pub(crate) mod s3;
 mod survey;
 mod directory;
+pub(crate) mod nearby;
 mod tcp;
 mod addresses;
 mod ownership;
@@ -66,6 +67,7 @@ pub(crate) struct Public {
     addresses: Mutex<BTreeMap<String, Vec<IpAddr>>>,
     held: Mutex<BTreeMap<CellId, Arc<custody::Held>>>,
     surveys: survey::Surveys,
+    nearby: nearby::Nearby,
     tcp: tcp::State,
     s3: OnceLock<Weak<s3::Endpoint>>,
     /// Held while a DNS query has this node dial another.
@@ -100,6 +102,7 @@ impl Public {
             addresses: Mutex::default(),
             held: Mutex::default(),
             surveys: survey::Surveys::default(),
+            nearby: nearby::Nearby::default(),
             tcp: tcp::State::default(),
             s3: OnceLock::new(),
             dialling: tokio::sync::Mutex::default(),

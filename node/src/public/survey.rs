@@ -186,7 +186,8 @@ impl Public {
 
 impl Frontend for Public {
     fn identity(&self, cell: CellId, host: &str) -> Option<Identity> {
-        self.held(cell)?.find(host).map(|(_, identity)| identity.clone())
+        let own = self.held(cell).and_then(|held| Some(held.find(host)?.1.clone()));
+        own.or_else(|| Some(self.remote_identity(cell, host)?.1))
     }
 
     fn challenge<'a>(&'a self, route: &'a AppRoute, token: &'a str) -> BoxFuture<'a, Option<String>> {
@@ -201,7 +202,8 @@ impl Frontend for Public {
     fn redirect<'a>(&'a self, route: &'a AppRoute, host: &'a str) -> BoxFuture<'a, Option<u16>> {
         Box::pin(async move {
             let port = self.setup.https_port().filter(|_| self.setup.public.redirect)?;
-            if let Some(expires) = self.held(route.cell).and_then(|held| Some(held.find(host)?.0.not_after)) {
+            let own = self.held(route.cell).and_then(|held| Some(held.find(host)?.0.not_after));
+            if let Some(expires) = own.or_else(|| Some(self.remote_identity(route.cell, host)?.0.not_after)) {
                 return (wall() < expires).then_some(port);
             }
             let reports = self.survey_app(route, REDIRECT_AGE_MAX).await;

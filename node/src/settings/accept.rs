@@ -33,13 +33,14 @@ impl TryFrom<String> for Network {
 #[serde(try_from = "String")]
 struct Kind(Capabilities);
 
-fn kinds() -> [(&'static str, Kind); 5] {
+fn kinds() -> [(&'static str, Kind); 6] {
     [
         ("component", Kind(Capabilities::COMPONENT)),
         ("site", Kind(Capabilities::SITE)),
         ("container", Kind(Capabilities::AMD64 | Capabilities::ARM64)),
         ("volume", Kind(Capabilities::VOLUME)),
         ("bucket", Kind(Capabilities::BUCKET)),
+        ("cache", Kind(Capabilities::REMOTE_CACHE)),
     ]
 }
 

@@ -50,6 +50,10 @@ impl Exchange {
         (exchange, map_incoming(request, wrap))
     }
 
+    pub(crate) fn skip_log(&mut self) {
+        self.visit = None;
+    }
+
     pub(crate) async fn end(mut self, result: Result<Response<Body>, RunError>) -> Result<Response<Body>, RunError> {
         match (&result, &mut self.visit) {
             // The edge sends such a request to another instance, which logs it.

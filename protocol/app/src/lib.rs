@@ -22,6 +22,7 @@ pub mod ports;
 mod operation;
 mod group_operation;
 mod pause;
+mod cache;
 
 #[cfg(test)]
 mod testing;
@@ -38,6 +39,11 @@ pub mod internal {
 
     use crate::backup::{self, Plan};
     pub use crate::ports::ledger::{Inherited, inherit_ports, port_holders};
+
+    /// Remote caches.
+    pub mod cache {
+        pub use crate::cache::{Answer, Assignment, CheckIns, Next, Position, Warden, Warrant};
+    }
 
     /// The endpoints that need a port, in the order in which their allotter takes the ports.
     #[must_use]

@@ -18,6 +18,17 @@ pub mod internal {
         waits::{Wait, Waits, Wanted},
     };
 
+    /// The edge cache's settings, generation and remote nodes.
+    pub mod cache {
+        pub use crate::cell::{cache::*, state::rules::RULES_OF_CACHES};
+    }
+
+    /// Whether an entry of a release's environment holds settings for its nodes, and is no variable of its containers.
+    #[must_use]
+    pub fn is_setting(name: &str) -> bool {
+        [crate::network::NETWORK_VARIABLE, cache::CACHE_VARIABLE].contains(&name)
+    }
+
     /// Voters that are absent for a reboot.
     pub mod pause {
         pub use crate::cell::{pause::*, state::rules::RULES_OF_PAUSES};

@@ -20,16 +20,15 @@ impl Node {
         self.hand(HandOver::Market(capacity::Input::Capabilities(admission.capabilities)));
         self.hand(HandOver::Balance(balance::Event::Mesh));
         self.hand(HandOver::Reserves(reserving::Event::Stirred));
-        let shard_bytes = admission.shard_bytes();
-        if self.admission.replace(admission).map_or(0, |before| before.shard_bytes()) != shard_bytes {
+        let outside = admission.outside_cells();
+        if self.admission.replace(admission).map(|before| before.outside_cells()).unwrap_or_default() != outside {
             self.tell_used(self.leases.used());
         }
     }
 
-    /// Adds this node's shards to what its replicas and leases use.
+    /// Adds this node's shards and remote caches to what its replicas and leases use.
     pub(super) fn with_shards(&self, used: Resources) -> Resources {
-        let disk_bytes = self.admission.as_ref().map_or(0, |it| it.shard_bytes());
-        used.plus(&Resources { disk_bytes, ..Resources::default() })
+        used.plus(&self.admission.as_ref().map(|it| it.outside_cells()).unwrap_or_default())
     }
 
     pub(super) fn tell_used(&mut self, by_cells: Resources) {

@@ -70,7 +70,7 @@ impl Node {
             SponsorOutput::Submit { context, cell, command } => {
                 self.call(Owner::Person(context.request), context, cell, What::Submit(command));
             }
-            SponsorOutput::Found { cell, found, .. } if self.recruiter.asker(cell).is_some() => {
+            SponsorOutput::Found { cell, found, .. } if self.recruits_for(cell) => {
                 self.hand(HandOver::Recruiter(super::recruiting::Event::Found(cell, found.map(Box::new))));
             }
             SponsorOutput::Found { cell, need, found } => {

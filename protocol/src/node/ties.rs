@@ -5,6 +5,7 @@ use super::{HandOver, Node};
 use crate::{
     cell,
     id::{CellId, NodeId},
+    internal::cache::Cache,
     membership,
     reach::{self, Wanter},
     record::Subject,
@@ -21,9 +22,11 @@ impl Node {
         let abroad = leases().filter(|lease| lease.jurisdiction != home).map(|lease| lease.node);
         let watched = abroad.chain(members.iter().copied()).collect();
         let hosts = leases().map(|lease| lease.node).filter(|_| members.contains(&me));
-        // A member reads shards at any time, and pays a holder only while it is linked.
+        // A member reads shards at any time, and pays a holder or a remote cache only while it is linked.
         let shards = description.shards().filter(|_| members.contains(&me)).unwrap_or_default();
-        let holders = || shards.holders.iter().map(|it| (it.at.node, it.at.jurisdiction));
+        let cache = Cache::of(description).filter(|_| members.contains(&me)).unwrap_or_default();
+        let outsiders = || shards.holders.iter().map(|it| &it.at).chain(cache.remotes.iter().map(|it| &it.at));
+        let holders = || outsiders().map(|at| (at.node, at.jurisdiction));
         let needed: BTreeSet<NodeId> = hosts.chain(members.iter().copied()).chain(holders().map(|it| it.0)).collect();
         // Whoever has to be looked for is asked for where he stands.
         let laws = description.members.iter().map(|member| (member.node, member.jurisdiction));

@@ -178,7 +178,7 @@ impl Node {
             Part::Balance => self.time_out_balance(now),
             Part::Metering => self.time_out_meters(now),
             Part::Recruiter => {
-                let due = self.recruiter.due(now);
+                let due = [self.recruiter.due(now), self.cache_recruiter.due(now)].concat();
                 self.review_holders(now, due);
             }
             Part::Reserves => self.review_reserves(now),
@@ -273,7 +273,10 @@ impl Node {
                 self.departure.poll_timeout()
             }
             Part::Balance => self.balance.poll_timeout(),
-            Part::Recruiter => self.recruiter.poll_timeout(),
+            Part::Recruiter => [self.recruiter.poll_timeout(), self.cache_recruiter.poll_timeout()]
+                .into_iter()
+                .flatten()
+                .min_by_key(|it| it.at),
             Part::Reserves => self.reserves.poll_timeout(),
             Part::Metering => self.metering.as_ref().and_then(|it| it.poll_timeout()),
             Part::Surveyor => {

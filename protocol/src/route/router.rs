@@ -34,8 +34,10 @@ use crate::{
     context::Context,
     flat::FlatMap,
     id::{CellId, InstanceId, NodeId, RequestId, TenantId},
+    internal::cache::Cache,
     machine::{Deadline, Machine, Outbox},
     membership::Draft,
+    placement::HttpPolicy,
     record::{Kind, Shared, lifetime_max},
     refusal::{Code, Refusal},
     resources::Jurisdiction,
@@ -281,7 +283,7 @@ impl Router {
             hosts: self.hosts(description),
             removed: description.removed.is_some(),
             stopped: (description.policy.scale.max == 0).then_some(true),
-            http: description.policy.http,
+            http: http_of(description),
             remote: (!remote.is_empty()).then_some(remote),
         }
     }
@@ -767,6 +769,15 @@ impl Machine for Router {
     fn poll_timeout(&self) -> Option<Deadline> {
         self.agenda.first()
     }
+}
+
+/// The app's HTTP settings with the generation of its cached pages, so that an edge learns of a purge as it does of a
+/// new instance.
+fn http_of(app: &Description) -> Option<HttpPolicy> {
+    let generation = Cache::of(app).and_then(|cache| cache.generation(app));
+    let mut http = app.policy.http.or_else(|| generation.map(|_| HttpPolicy::default()))?;
+    http.cache_generation = generation;
+    Some(http)
 }
 
 /// Whether a round trip changed so much that the order of targets may: by more than a quarter and a millisecond.

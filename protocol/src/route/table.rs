@@ -33,7 +33,7 @@ pub struct AppRoute {
     pub http: HttpPolicy,
     /// Numbers of the instances outside its home, whose reads may be stale.
     pub remote: Vec<u64>,
-    /// Its voters, which hold its TLS keys even without an instance. Listed only on public nodes.
+    /// Its voters, which hold its TLS keys even without an instance. Listed only on public nodes, and for apps with a cache.
     pub voters: Vec<NodeId>,
 }
 

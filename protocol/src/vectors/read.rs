@@ -6,6 +6,7 @@ use super::{
     stored,
 };
 use crate::{
+    app::internal::cache::Warrant,
     attestation,
     bundle::BundleHead,
     cell::{
@@ -146,6 +147,7 @@ fn statements_are_judged_as_the_vectors_say() {
             billing::Acceptance::DOMAIN => verdict::<billing::Acceptance>(&bytes),
             attestation::Attestation::DOMAIN => verdict::<attestation::Attestation>(&bytes),
             attestation::Deputy::DOMAIN => verdict::<attestation::Deputy>(&bytes),
+            Warrant::DOMAIN => verdict::<Warrant>(&bytes),
             contract::Takedown::DOMAIN => verdict::<contract::Takedown>(&bytes),
             contract::Directive::DOMAIN => verdict::<contract::Directive>(&bytes),
             billing::Approval::DOMAIN => verdict::<billing::Approval>(&bytes),

@@ -1,4 +1,4 @@
-//! Nodes that also do a daemon's part for a bucket. Scenarios have no buckets, so one is deployed beside the app.
+//! Nodes that also do a daemon's part for a bucket or a cache. Scenarios have neither, so one is deployed beside the app.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -62,7 +62,7 @@ impl<P: Part> Bucketed<P> {
             while let Some(output) = self.node.poll_output() {
                 match output {
                     Output::Reply { request, result: Ok(Reply::Cells(apps)) } if request.0 > OWN => {
-                        let buckets = apps.iter().filter(|app| app.policy.is_bucket());
+                        let buckets = apps.iter().filter(|app| app.tenant == tenant().tenant_id());
                         commands.extend(buckets.filter_map(|app| self.part.look(&self.identity, app, now)).flatten());
                     }
                     Output::Reply { request, .. } if request.0 > OWN => {}
@@ -93,7 +93,8 @@ impl<P: Part> Daemon for Bucketed<P> {
         let (identity, (part, outputs, requests)) = (config.identity.clone(), Default::default());
         let node = Node::open(config, seed, boot, now);
         let mut this = Self { node, identity, part, outputs, requests, next_look: now.instant };
-        let capabilities = Capabilities::COMPONENT | Capabilities::BUCKET | Capabilities::SHARDS;
+        let capabilities =
+            Capabilities::COMPONENT | Capabilities::BUCKET | Capabilities::SHARDS | Capabilities::REMOTE_CACHE;
         let offer = Admission { capabilities, ..Admission::default() };
         this.drain(now, vec![Command::Meter(Order::Start(SCHEDULE)), Command::Admit(offer.into())]);
         this

@@ -40,6 +40,7 @@ mod releases;
 mod results;
 mod scenarios;
 mod secrets;
+mod cached;
 mod coded;
 mod sleepers;
 mod validate;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bocage_api::rollout::Contents;
-use bocage_protocol::network::{NETWORK_VARIABLE, Network};
+use bocage_protocol::{internal::is_setting, network::Network};
 use bocage_workload::{
     App, Condition, Options, Service,
     internal::{Change, Changes, Facts, Observed, Version},
@@ -91,7 +91,7 @@ impl Resolved {
             |name: &String| if given.changed_secrets.contains(name) { changed_value.to_vec() } else { Vec::new() };
         let mut secrets = used.iter().map(|name| (name.clone(), value(name))).collect();
         options.resolve(&mut app, &mut secrets, "", Duration::ZERO).ok()?;
-        let mut env: Vec<_> = env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect();
+        let mut env: Vec<_> = env.iter().filter(|(name, _)| !is_setting(name)).cloned().collect();
         let is_variable = |name: &&String| !used.contains(name) && !given.file_secrets.contains(name);
         let variables = given.changed_secrets.iter().filter(is_variable);
         env.extend(variables.map(|name| (name.clone(), String::from_utf8_lossy(changed_value).into_owned())));

@@ -8,6 +8,7 @@ use bocage_api::rollout::Contents;
 use bocage_blob::Owner;
 use bocage_protocol::{
     capacity::Capabilities,
+    internal::cache::Settings as CacheSettings,
     manifest::Manifest,
     network::{Caller, Endpoint, Link, Network, Route},
     placement::{Policy, Scale, Volume},
@@ -175,6 +176,7 @@ impl Split {
     fn make_tier(&self, Piece { manifest, options, .. }: &mut Piece) {
         manifest.domains.clear();
         drop_volumes(&mut manifest.policy);
+        CacheSettings::remove(&mut manifest.env, &mut manifest.policy);
         options.seeds.clear();
         options.no_copy.clear();
         if let Some(edge) = &mut options.edge {

@@ -14,6 +14,7 @@ use bocage_protocol::{
     capacity::Capabilities,
     cell::Release,
     codec,
+    internal::cache::CACHE_VARIABLE,
     manifest::{Manifest, Source},
     network::{NETWORK_VARIABLE, Network},
     placement::Policy,
@@ -82,6 +83,7 @@ pub(crate) fn package(
     let (mut network, mut env) = (Network::read(&own_variable).map_err(|why| damaged(&why))?, main.env.clone());
     renaming.apply(&mut network);
     network.store(&mut env);
+    env.retain(|(name, _)| name != CACHE_VARIABLE);
     if let Some(url_owner) = options.edge.as_mut().and_then(|edge| edge.owner.as_mut()) {
         url_owner.app.clone_from(&main.app);
         // A staging copy must not send its users to production.

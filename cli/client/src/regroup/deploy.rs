@@ -16,7 +16,8 @@ use bocage_blob::Owner;
 use bocage_protocol::{
     cell::{Release, TokenRole, rollout::Intent},
     internal::group_operation::Kind,
-    network::{NETWORK_VARIABLE, Network},
+    internal::is_setting,
+    network::Network,
 };
 use bocage_workload::App;
 
@@ -174,7 +175,7 @@ impl Deployment<'_> {
             return Ok(false);
         };
         let settings = |env: &[(String, String)]| {
-            let variables: Vec<_> = env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect();
+            let variables: Vec<_> = env.iter().filter(|(name, _)| !is_setting(name)).cloned().collect();
             (variables, Network::of(env).allow_from)
         };
         let has_its_settings = settings(&old.env) == settings(&split.piece(split.main()).manifest.env);

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bocage_api::{
     app::AppStatus,
+    cache::{CacheHistory, CacheUse},
     samples::Sample,
     traffic::{HISTORY_MAX, TrafficSample, TransferHistory},
     words::AppKind,
@@ -37,6 +38,7 @@ pub(super) struct Live {
     pub(super) operator: String,
     pub(super) requests: Vec<TrafficSample>,
     pub(super) bytes: TransferHistory,
+    pub(super) cache: CacheHistory,
 }
 
 impl Gathered {
@@ -65,19 +67,32 @@ impl Gathered {
         Ok(gathered)
     }
 
+    /// What the cache did in the intervals that began in this period.
+    pub(super) fn cache_use(&self, period: std::ops::Range<u64>) -> CacheUse {
+        let intervals = self.live.iter().flat_map(|live| live.cache.range(period.clone()));
+        intervals.fold(CacheUse::default(), |sum, (_, counted)| sum.plus(*counted))
+    }
+
     async fn ask(&mut self, Owned { control, cell, .. }: &Owned, nodes: &BTreeMap<String, String>, window: Duration) {
         let ask_node = async |(node, operator): (&String, &String)| {
             let path = |name: &str, window: Duration| {
                 format!("{}/{name}?seconds={}", hosts::prefix(*cell, node), window.as_secs())
             };
-            let [requests, bytes] = ["traffic", "transfer"].map(|name| path(name, window.min(HISTORY_MAX)));
+            let [requests, bytes, cache] =
+                ["traffic", "transfer", "cache"].map(|name| path(name, window.min(HISTORY_MAX)));
             let samples = path("samples", window);
-            let (requests, bytes, samples) =
-                tokio::join!(control.probe(&requests), control.probe(&bytes), control.probe::<Vec<Sample>>(&samples));
-            // An older node has no bytes or samples.
+            let (requests, bytes, cache, samples) = tokio::join!(
+                control.probe(&requests),
+                control.probe(&bytes),
+                control.probe(&cache),
+                control.probe::<Vec<Sample>>(&samples)
+            );
+            // An older node has no bytes, cache or samples.
             let (node, operator, bytes) = (node.clone(), operator.clone(), bytes.unwrap_or_default());
             let live = match requests {
-                Some(requests) => Ok(Live { cell: *cell, node, operator, requests, bytes }),
+                Some(requests) => {
+                    Ok(Live { cell: *cell, node, operator, requests, bytes, cache: cache.unwrap_or_default() })
+                }
                 None => Err(operator),
             };
             (live, samples.unwrap_or_default())

@@ -96,6 +96,9 @@ async fn scrape(app: &Owned) -> Result<String, Failure> {
     if let Some(point) = Usage::of(&gathered.samples, window).points.iter().find(|point| point.time_ms == minute_ms) {
         families.add_point(name, point, None);
     }
+    if let Some(hit_rate) = gathered.cache_use(minute_ms..minute_ms + MINUTE_MS).hit_rate() {
+        families.add("bocage_app_cache_hit_ratio", &[("app", name)], hit_rate, None);
+    }
     Ok(families.text())
 }
 

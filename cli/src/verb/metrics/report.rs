@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bocage_api::{
     app::Instance,
+    cache::CacheUse,
     events::AppHealth,
     samples::{self, MINUTE_MS},
     traffic::{self, HISTORY_MAX, TrafficSample, Transfer},
@@ -33,6 +34,15 @@ pub(super) struct Report {
     /// By node ID, for the nodes that limit it.
     bandwidth_bytes_per_second: BTreeMap<String, u64>,
     pub(super) usage: Usage,
+    /// For at most the last day. Null if no request met a cache.
+    cache: Option<Cache>,
+}
+
+#[derive(Serialize)]
+struct Cache {
+    #[serde(flatten)]
+    counted: CacheUse,
+    hit_rate: f64,
 }
 
 #[derive(Serialize)]
@@ -76,7 +86,9 @@ impl Report {
             status.kind() != AppKind::Container || usage.is_empty() || usage.covers(time_ms) || is_serving
         };
         let point = |(time_ms, sum): (&u64, &TrafficSample)| Point::of(*time_ms, sum, is_measured(*time_ms));
+        let counted = gathered.cache_use(0..u64::MAX);
         let mut report = Self {
+            cache: counted.hit_rate().map(|hit_rate| Cache { counted, hit_rate }),
             health: status.health.clone(),
             interval_ms,
             total: Point::of(first_ms, &total, true),
@@ -105,7 +117,11 @@ impl Report {
             .filter(|it| it.requests > 0 || it.bytes != Transfer::default())
             .map(|it| it.row(say::time(it.time_ms)));
         let headers = ["TIME", "REQUESTS", "4XX", "5XX", "P50", "P95", "P99", "IN", "OUT"];
-        say::table(headers, rows.chain([self.total.row("total".into())]))
+        let cache = self.cache.as_ref().map(|Cache { counted: CacheUse { hits, stale, misses, bypassed }, hit_rate }| {
+            let percent = hit_rate * 100.0;
+            format!("\ncache hit rate {percent:.1}%: {hits} fresh, {stale} stale, {misses} missed, {bypassed} bypassed\n")
+        });
+        say::table(headers, rows.chain([self.total.row("total".into())])) + &cache.unwrap_or_default()
     }
 }
 
@@ -171,6 +187,7 @@ mod tests {
             operator: String::new(),
             requests: vec![count(600_000, 2), count(610_000, 3), count(660_000, 4)],
             bytes: TransferHistory::default(),
+            cache: BTreeMap::new(),
         }];
         for (story, stored, expected) in [
             ("no samples", &[][..], (10_000, 9)),

@@ -1,5 +1,6 @@
 //! `bocage plan [PATH]`: the plan that a deploy would make, with price, what it survives, and why. Changes nothing.
 pub(crate) mod distances;
+mod caches;
 mod outline;
 mod tiers;
 
@@ -93,7 +94,13 @@ async fn place(
     let ceiling = ceiling.map(|it| it.per_hour).or_else(|| ceiling::kept(existing?, policy, &plan));
     let price_ceiling =
         ceiling.and_then(|it| Some(Amount::monthly(it, plan.currency.as_ref()?.parse().ok()?).to_string()));
-    let quote = quote(control, policy, &plan, ceiling).await;
+    let cache = caches::plan(control, manifest, &plan, ceiling).await?;
+    let with_caches = |amount: Amount| {
+        let per_hour = cache.as_ref().map_or(0, |cache| cache.price_per_hour(amount.currency));
+        let micros = amount.micros.saturating_add(Amount::monthly(per_hour, amount.currency).micros);
+        Amount { micros: policy.max_price.map_or(micros, |most| micros.min(Amount::from(most).micros)), ..amount }
+    };
+    let quote = quote(control, policy, &plan, ceiling).await.map(|bounds| bounds.map(with_caches));
     let margin_basis_points = match existing.filter(|it| it.full.status.billing.billing_hoster.is_some()) {
         Some(app) => app.full.contract.clauses.margin_basis_points,
         None => of_login(tenant, control).await?.map_or(0, |it| it.clauses().margin_basis_points),
@@ -110,8 +117,16 @@ async fn place(
     let (total, cost) =
         (tiers::total(quote, &parts, margin_basis_points), cost(policy, &plan, quote, margin_basis_points));
     let [month_min_micros, month_max_micros] = [0, 1].map(|bound| total.map(|it| it[bound].micros));
-    let placed =
-        Placed { plan, distances, month_min_micros, month_max_micros, margin_basis_points, price_ceiling, parts };
+    let placed = Placed {
+        plan,
+        distances,
+        month_min_micros,
+        month_max_micros,
+        margin_basis_points,
+        price_ceiling,
+        parts,
+        cache,
+    };
     Ok((placed, cost, total))
 }
 
@@ -169,6 +184,8 @@ struct Placed {
     price_ceiling: Option<String>,
     /// The further apps of a group. Only the monthly amounts above include them.
     parts: Vec<tiers::Tier>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cache: Option<caches::Cache>,
 }
 
 /// A month at `min` and at `max`. Each further instance counts at the highest price among the nodes that could run one.
@@ -233,7 +250,9 @@ fn places(plan: &Shown) -> String {
 }
 
 fn shown(Planned { placed, outline, .. }: &Planned, cost: &str, total: Option<[Amount; 2]>) -> String {
-    let Some(Placed { plan, distances, price_ceiling, parts, .. }) = placed else { return outline.text() };
+    let Some(Placed { plan, distances, price_ceiling, parts, cache, margin_basis_points, .. }) = placed else {
+        return outline.text();
+    };
     let mut text = places(plan);
     let _ = writeln!(text, "\nsurvives {}", survives(&plan.grade));
     let _ = writeln!(text, "costs {cost}");
@@ -241,6 +260,8 @@ fn shown(Planned { placed, outline, .. }: &Planned, cost: &str, total: Option<[A
         let _ = writeln!(text, "{}", ceiling::describe(most));
     }
     text.push_str(&distances.text());
+    let currency = plan.currency.as_ref().and_then(|code| code.parse().ok());
+    text.extend(cache.iter().map(|cache| cache.text(currency, *margin_basis_points)));
     text.push_str(&outline.text());
     if !plan.rejected.is_empty() {
         text.push_str("\nrejected nodes\n");

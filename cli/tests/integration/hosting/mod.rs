@@ -5,6 +5,7 @@ mod buckets;
 mod shards;
 mod bucket_history;
 mod forged_bills;
+mod cache;
 mod compose;
 mod containers;
 mod deleting;

@@ -49,9 +49,9 @@ impl FullReport {
 }
 
 fn erasures(report: &Report, confirmations: &[Signed<HostReport>]) -> Result<Vec<Erasure>, String> {
-    // Shards are unreadable once the members have erased their keys.
-    let replicas =
-        || report.holders.iter().filter(|it| it.role == "replica" && !it.site.ends_with(Location::OF_SHARDS));
+    // Shards are unreadable once the members have erased their keys, and a remote cache had only public pages.
+    let is_outsider = |site: &str| site.ends_with(Location::OF_SHARDS) || site.ends_with(Location::OF_CACHE);
+    let replicas = || report.holders.iter().filter(|it| it.role == "replica" && !is_outsider(&it.site));
     let members = || replicas().filter(|it| it.until.is_none());
     let mut times = BTreeMap::new();
     for signed in confirmations {

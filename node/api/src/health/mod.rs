@@ -1,6 +1,7 @@
 //! An app's health in one word and one sentence. Status, lists, events and metrics all get it from [`View::health`].
 
 pub mod backups;
+mod cache;
 mod data;
 mod integrity;
 mod pause;
@@ -143,6 +144,7 @@ impl<'a> View<'a> {
         summary.extend(self.room_notes());
         summary.extend(self.data_notes());
         summary.extend(self.integrity_note());
+        summary.extend(self.cache_notes(state));
         if let Some(orphaned) = self.contract.orphaned.filter(|_| self.app.removed.is_none()) {
             let fate = if orphaned.is_excluded { "was excluded" } else { "is leaving or has left" };
             summary = format!("{summary} Its billing hoster {fate}. {FIND_A_HOSTER}");

@@ -197,7 +197,7 @@ pub(super) fn scope<B>(cell: CellId, request: &Request<B>) -> Option<SessionId> 
     Some(SessionId::of(hasher.finalize().as_bytes()))
 }
 
-fn is_credential(name: &HeaderName) -> bool {
+pub(super) fn is_credential(name: &HeaderName) -> bool {
     name == header::COOKIE
         || ["auth", "key", "secret", "session", "token"].iter().any(|word| name.as_str().contains(word))
 }

@@ -12,8 +12,9 @@ use bocage_protocol::{
     },
     codec,
     id::{CellId, ContentHash, TenantId},
+    internal::is_setting,
     io::Start,
-    network::{NETWORK_VARIABLE, Network},
+    network::Network,
 };
 use bocage_workload::{Mount, Restart, Service};
 use tokio::time::sleep;
@@ -118,7 +119,7 @@ impl Release {
             owner: app.tenant.to_string(),
             app: description,
             // The runner has those settings in other fields, and would restart every service for a new route.
-            env: start.env.iter().filter(|(name, _)| name != NETWORK_VARIABLE).cloned().collect(),
+            env: start.env.iter().filter(|(name, _)| !is_setting(name)).cloned().collect(),
             secrets,
             run_release_command: false,
             volumes: app.policy.has_volumes().then(|| VolumeKey::of_lease(app, number).encode()),

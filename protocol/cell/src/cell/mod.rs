@@ -17,6 +17,7 @@ pub(crate) mod waits;
 pub(crate) mod operation;
 pub(crate) mod group_operation;
 pub(crate) mod pause;
+pub(crate) mod cache;
 mod scaling;
 mod authority;
 mod token;

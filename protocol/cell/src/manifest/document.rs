@@ -34,6 +34,7 @@ pub(super) struct Document {
     pub(super) resources: Option<InstanceResources>,
     pub(super) scale: Option<ScaleSection>,
     pub(super) http: Option<Http>,
+    pub(super) cache: Option<super::cache::Section>,
     pub(super) bucket: Option<super::bucket::Section>,
     pub(super) read: Option<Read>,
     pub(super) cut: Option<Cut>,

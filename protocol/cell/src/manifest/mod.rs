@@ -22,6 +22,7 @@ mod events;
 mod restore;
 mod bucket;
 mod network;
+mod cache;
 mod regions;
 mod require;
 mod warnings;
@@ -183,6 +184,7 @@ impl Check<'_> {
         let strong = stores.filter(|name| !policy.converges(name)).cloned().collect();
         let mut manifest = Manifest { app, source, env, policy, domains, strong };
         self.network(document, &mut manifest)?;
+        self.cache(document, &mut manifest)?;
         Ok(manifest)
     }
 

@@ -11,6 +11,9 @@ use minicbor::{Decode, Encode};
 
 use super::Capabilities;
 
+/// No key can sign for this tenant either.
+const CACHES: TenantId = TenantId([0xff; 32]);
+
 /// A hoster's conditions. Only the capabilities are published.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Admission {
@@ -56,6 +59,26 @@ impl Admission {
         self.quotas.remove(&TenantId::default());
         let usage = Usage { apps: 0, resources: Resources { disk_bytes, ..Resources::default() } };
         self.quotas.extend((disk_bytes > 0).then_some((TenantId::default(), usage)));
+    }
+
+    /// What remote caches reserve on this node. It travels as [`Self::shard_bytes`] does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn remote_caches(&self) -> Resources {
+        self.quotas.get(&CACHES).map(|usage| usage.resources).unwrap_or_default()
+    }
+
+    #[doc(hidden)]
+    pub fn set_remote_caches(&mut self, resources: Resources) {
+        self.quotas.remove(&CACHES);
+        self.quotas.extend((resources != Resources::default()).then_some((CACHES, Usage { apps: 0, resources })));
+    }
+
+    /// What shards and remote caches use together.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outside_cells(&self) -> Resources {
+        self.remote_caches().plus(&Resources { disk_bytes: self.shard_bytes(), ..Resources::default() })
     }
 
     #[must_use]

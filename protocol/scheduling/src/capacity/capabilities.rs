@@ -45,8 +45,11 @@ impl Capabilities {
     /// Reserves room for the failovers of other nodes' apps. For Bocage's own crates.
     #[doc(hidden)]
     pub const RESERVES: Self = Self(1 << 15);
+    /// Caches the pages of apps in other countries. For Bocage's own crates.
+    #[doc(hidden)]
+    pub const REMOTE_CACHE: Self = Self(1 << 16);
 
-    const NAMES: [(Self, &str); 16] = [
+    const NAMES: [(Self, &str); 17] = [
         (Self::COMPONENT, "components"),
         (Self::OUTBOUND, "outbound access"),
         (Self::BLOBS, "blob storage"),
@@ -63,6 +66,7 @@ impl Capabilities {
         (Self::PUBLIC_TCP, "public TCP ports"),
         (Self::SHARDS, "shards"),
         (Self::RESERVES, "failover reserves"),
+        (Self::REMOTE_CACHE, "remote caches"),
     ];
 
     /// Containers of an architecture, as OCI names it.

@@ -15,6 +15,11 @@ pub struct HttpPolicy {
     /// The app recognises repeats by their `Idempotency-Key`, so a request that may have run can run again.
     #[n(1)]
     pub retry_keyed: bool,
+    /// In a route, the generation of the app's cached pages if it has a cache. A release's own value is ignored.
+    #[n(2)]
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub cache_generation: Option<u64>,
 }
 
 impl HttpPolicy {
@@ -26,6 +31,6 @@ impl HttpPolicy {
 
 impl Default for HttpPolicy {
     fn default() -> Self {
-        Self { idle_timeout: Duration::from_mins(1), retry_keyed: false }
+        Self { idle_timeout: Duration::from_mins(1), retry_keyed: false, cache_generation: None }
     }
 }

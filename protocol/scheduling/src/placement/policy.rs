@@ -201,7 +201,7 @@ impl Policy {
     /// What a node must support to hold a replica. With volumes, any replica may have to run the instance.
     #[must_use]
     pub fn replica_needs(&self) -> Capabilities {
-        if self.has_volumes() || self.is_bucket() {
+        if self.has_volumes() || self.is_bucket() || self.needs == Some(Capabilities::REMOTE_CACHE) {
             self.instance_needs()
         } else {
             Capabilities::BLOBS.when(self.uses_blobs())

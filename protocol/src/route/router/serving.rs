@@ -44,7 +44,13 @@ impl Router {
     }
 
     fn listed_voters<'a>(&self, update: &'a Update) -> &'a [NodeId] {
-        if self.is_public == Some(true) { &update.voters[..update.voters.len().min(LINKS_PER_APP_MAX)] } else { &[] }
+        // Any edge sends requests for an app's cached pages to one of its voters.
+        let has_cache = update.http.is_some_and(|http| http.cache_generation.is_some());
+        if self.is_public == Some(true) || has_cache {
+            &update.voters[..update.voters.len().min(LINKS_PER_APP_MAX)]
+        } else {
+            &[]
+        }
     }
 
     fn withdraw(&mut self, cell: CellId) {

@@ -7,6 +7,7 @@ use super::{
     forged, hex, key, party, rotated,
 };
 use crate::{
+    app::internal::cache::Warrant,
     attestation,
     bundle::{BUNDLE_FORMAT, BundleHead, Part},
     cell::{
@@ -63,6 +64,7 @@ pub(super) fn statements() -> Value {
     add_attestations(&mut list, &founding, &state);
     add_claims(&mut list, host);
     add_group_order(&mut list, &founding, &state);
+    add_warrant(&mut list, &founding, &state);
     let alive = Alive { process: 7, at: NOW, addresses: vec!["/ip4/192.0.2.1/udp/4001/quic-v1".to_owned()] };
     add(&mut list, &Signed::seal(&key(1), &alive));
     let wrapping = Wrapping::Wraps(vec![(hosts[1].node(), "wrapped".into())]);
@@ -150,6 +152,18 @@ fn add_group_order(list: &mut Vec<Value>, founding: &fixture::Founding, state: &
         replaces: None,
     };
     add(list, &Signed::seal(&founding.tenant.keys, &order));
+}
+
+fn add_warrant(list: &mut Vec<Value>, founding: &fixture::Founding, state: &State) {
+    let warrant = Warrant {
+        cell: state.cell(),
+        tenant: state.tenant_id(),
+        app: state.app().into(),
+        node: key(3).node(),
+        hosts: vec!["shop.example.org".into()],
+        expires: NOW,
+    };
+    add(list, &Signed::seal(&founding.voters[0].keys, &warrant));
 }
 
 fn add_claims(list: &mut Vec<Value>, publisher: &fixture::Host) {

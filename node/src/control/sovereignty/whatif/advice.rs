@@ -39,7 +39,23 @@ pub(super) fn remedies(layout: &Layout, survivors: Survivors<'_>) -> Vec<Remedy>
         Survivors::Outside(fault) => Some(spread(layout, fault)),
         Survivors::Inside(country) => concentrate(&layout.policy, country),
     };
-    [quorum, remote_reads(layout, survivors), crdt(layout, survivors)].into_iter().flatten().collect()
+    let others = [remote_reads(layout, survivors), crdt(layout, survivors), cached_pages(layout, survivors)];
+    std::iter::once(quorum).chain(others).flatten().collect()
+}
+
+/// For apps that cannot have an instance in the country, and those that already use the cache.
+fn cached_pages(layout: &Layout, survivors: Survivors<'_>) -> Option<Remedy> {
+    let Survivors::Inside(country) = survivors else { return None };
+    match &layout.cache {
+        Some(cache) if left(&cache.places, survivors) > 0 => {
+            cache.stale.is_zero().then(|| Remedy::plain("To serve cached pages past their lifetime, set cache.stale."))
+        }
+        None if !layout.policy.has_volumes() => None,
+        Some(_) | None => Some(Remedy::plain(format!(
+            "To keep public pages up in {country}, add it to cache.at and set cache.stale. Visitors' traffic is then \
+             decrypted there."
+        ))),
+    }
 }
 
 fn more_instances(layout: &Layout, survivors: Survivors<'_>) -> Option<Remedy> {

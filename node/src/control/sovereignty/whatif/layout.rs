@@ -6,7 +6,10 @@ use bocage_api::health::View;
 use bocage_protocol::{
     cell::{Description, InstanceState, Member, history::Location},
     id::NodeId,
-    internal::Successor,
+    internal::{
+        Successor,
+        cache::{ALONE_MAX, Cache, Settings},
+    },
     placement::{AwayInCut, Policy},
     resources::{Site, VoterPlace},
     shares::MeshView,
@@ -28,6 +31,15 @@ pub(super) struct Layout {
     /// Nodes in any country that could start an instance.
     pub(super) spares: Vec<VoterPlace>,
     pub(super) standby: Standby,
+    /// `None` without a cache.
+    pub(super) cache: Option<Cached>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Cached {
+    /// The members and remote caches that are up.
+    pub(super) places: Vec<VoterPlace>,
+    pub(super) stale: std::time::Duration,
 }
 
 /// What is reserved for the failover of an app's only container instance.
@@ -109,7 +121,15 @@ impl Layout {
         // A voter that is new or runs an older version has not reported its offer.
         let silent = voters.clone().filter(|voter| view.nodes.iter().all(|it| it.by.certificate.node != voter.node));
         let silent = silent.map(|it| place(it.operator, &it.site, it.jurisdiction));
+        let cache = Cache::of(app).zip(Settings::of(&app.env)).map(|(cache, settings)| {
+            let members = app.members.iter().map(Location::from);
+            let remotes = cache.serving().filter(|remote| remote.lost.is_none()).map(|remote| remote.at.clone());
+            let nodes = members.chain(remotes).filter(|at| is_up(at.node));
+            let places = nodes.map(|at| place(at.operator_id, &at.site, at.jurisdiction)).collect();
+            Cached { places, stale: settings.stale() }
+        });
         Self {
+            cache,
             policy: policy.clone(),
             voter_count: app.voters().count(),
             voters: voters.map(|it| place(it.operator, &it.site, it.jurisdiction)).collect(),
@@ -137,6 +157,15 @@ impl Layout {
             (true, _) => (Availability::Writable, "a quorum and an instance remain".into()),
             (false, 0) => (Availability::Down, "no quorum and no instance".into()),
             (false, _) => self.without_quorum(survivors),
+        };
+        let cache = self.cache.as_ref().filter(|cache| self.policy.scale.max > 0 && left(&cache.places, survivors) > 0);
+        let (outcome, reason) = match cache.filter(|_| outcome == Availability::Down) {
+            Some(cache) if cache.stale.is_zero() => (outcome, format!("{reason}; cached pages last until they expire")),
+            Some(cache) => {
+                let time = readable(if voters_left == 0 { cache.stale.min(ALONE_MAX) } else { cache.stale });
+                (Availability::ReadOnly, format!("{reason}: only cached public pages are served, for up to {time}"))
+            }
+            None => (outcome, reason),
         };
         Side { outcome, reason, voters: self.voter_count, voters_left, instances_left, advice: Vec::new() }
     }

@@ -78,7 +78,8 @@ pub(super) async fn forecast(
         Fault::Cut(country) => Some(predict(&control, &layout, Survivors::Inside(country)).await),
         Fault::Fire(..) | Fault::Leave(_) => None,
     };
-    let affected = layout.voters.iter().chain(&layout.instances).any(|place| fault.hits(place));
+    let caches = layout.cache.iter().flat_map(|cache| &cache.places);
+    let affected = layout.voters.iter().chain(&layout.instances).chain(caches).any(|place| fault.hits(place));
     Ok(Json(Forecast { app: app.app, affected, outside, inside }))
 }
 

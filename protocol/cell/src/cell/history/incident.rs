@@ -235,6 +235,21 @@ pub enum Incident {
         #[n(1)]
         is_excluded: bool,
     },
+    #[n(67)]
+    CachePurged,
+    /// A remote cache has accepted the app, and gets its TLS keys.
+    #[n(68)]
+    CacheAdded {
+        #[n(0)]
+        at: Location,
+    },
+    #[n(69)]
+    CacheRemoved {
+        #[n(0)]
+        at: Location,
+        #[n(1)]
+        why: String,
+    },
     /// `None` switches them off.
     #[n(14)]
     BackupsSet {
@@ -319,6 +334,9 @@ impl Incident {
             Self::ArchiveBehind { .. } => "archive_behind",
             Self::HosterGone { .. } => "hoster_gone",
             Self::Paused { .. } => "paused",
+            Self::CachePurged => "cache_purged",
+            Self::CacheAdded { .. } => "cache_added",
+            Self::CacheRemoved { .. } => "cache_removed",
             Self::HistoryLost { .. } => "history_lost",
             Self::PruneFailed { .. } => "prune_failed",
             Self::BackupsSet { .. } => "backups_set",

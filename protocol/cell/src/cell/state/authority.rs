@@ -10,7 +10,7 @@ use super::{
 };
 use crate::cell::{
     AppClaim, Authority, AuthorityAction, Delegation, HostReport, Outcome, ReleaseProof, TenantCommand, Token,
-    group_operation::Request, token::DELEGATION_BYTES_MAX,
+    cache::Cache, group_operation::Request, token::DELEGATION_BYTES_MAX,
 };
 
 /// Unexpired deploy tokens of one app.
@@ -32,8 +32,9 @@ impl State {
         if command.tenant != self.tenant || (signed.key() != self.tenant_key && token.is_none()) {
             return Err(no(Code::Unauthorised, "the command is not signed by this app's tenant"));
         }
-        // Before rules 30, a group's request is a write that no token may sign.
-        let is_known = self.rules >= RULES_OF_OPERATIONS || Request::carried_by(&command.action).is_none();
+        // Before rules 30, a group's request and a purge are writes that no token may sign.
+        let is_new = Request::carried_by(&command.action).is_some() || Cache::is_purge(&command.action);
+        let is_known = self.rules >= RULES_OF_OPERATIONS || !is_new;
         let is_beyond =
             |token: &Token| signed.key() != self.tenant_key && !(is_known && token.may_sign(&command.action));
         match token.filter(is_beyond).map(|it| it.role) {

@@ -114,6 +114,7 @@ impl State {
             pauses: None,
             group_operation: None,
             share: None,
+            cache: None,
             deletion: None,
             contract: None,
             guard: None,

@@ -30,6 +30,7 @@ mod deletion;
 mod operation;
 mod group_operation;
 mod pauses;
+mod cache;
 mod volumes;
 mod data_reports;
 mod objections;
@@ -235,6 +236,9 @@ pub struct State {
     /// `None` before rules 30, and until a command is first staged.
     #[n(42)]
     share: Option<Box<group_operation::Share>>,
+    /// `None` before rules 30, and unless the release asks for a cache.
+    #[n(43)]
+    cache: Option<Box<super::cache::Cache>>,
 }
 
 /// What applying an entry did.
@@ -275,11 +279,13 @@ impl State {
         }
         if effects.head_changed {
             self.follow_shards();
+            self.follow_cache();
             self.update_meters();
             self.record_entry(&entry.command);
             self.follow_rollout();
             self.follow_data();
             self.follow_contract();
+            self.follow_showing();
         }
         self.chain(index, &codec::encode(entry), &mark(&effects.outcome));
         self.follow_guard(effects.head_changed);

@@ -22,7 +22,7 @@ use bocage_scheduling::{
 };
 
 use super::{RULES_OF_CREDENTIALS, RULES_OF_MOVES, RULES_OF_USAGE, Refusal, no};
-use crate::cell::{Candidate, Grant, Receipt, Role, Workload};
+use crate::cell::{Candidate, Grant, Receipt, Role, Workload, history::Location};
 
 /// An operator's name has at most so many bytes (the bound of `identity::Genesis`).
 const OPERATOR_NAME_BYTES_MAX: usize = 63;
@@ -180,6 +180,16 @@ impl Wanted<'_> {
 }
 
 impl Place {
+    pub(super) fn location(&self) -> Location {
+        Location {
+            node: self.node,
+            operator_id: self.operator,
+            operator: self.operator_name.clone(),
+            site: self.site.clone(),
+            jurisdiction: self.jurisdiction,
+        }
+    }
+
     pub(super) fn voter(&self) -> VoterPlace {
         VoterPlace { operator: self.operator, site: self.site.clone(), jurisdiction: self.jurisdiction }
     }

@@ -4,11 +4,13 @@ use bocage_base::{refusal::Code, resources::Resources};
 use bocage_membership::identity::Signed;
 use bocage_scheduling::placement::Policy;
 
-use super::{Effects, RESPONSES_STORE, RULES_OF_INDEX_2, Refusal, State, no};
+use super::{Effects, RESPONSES_STORE, RULES_OF_INDEX_2, Refusal, State, no, rules::RULES_OF_CACHES};
 use crate::{
     cell::{
         AuthorityAction, Release, Secrets, TenantAction, TenantCommand, Token, TokenRole, Workload,
-        group_operation::Request, rollout::Intent,
+        cache::{Cache, Settings as CacheSettings},
+        group_operation::Request,
+        rollout::Intent,
     },
     manifest::RESTORE_WINDOW_VARIABLE,
 };
@@ -28,7 +30,7 @@ impl Token {
             TenantAction::Rollback { .. } => deploys,
             TenantAction::Secrets(_) => self.is_at_least(TokenRole::Deployer),
             TenantAction::Scale { .. } => operates,
-            TenantAction::Write(_) if Request::carried_by(action).is_some() => deploys,
+            TenantAction::Write(_) if Request::carried_by(action).is_some() || Cache::is_purge(action) => deploys,
             TenantAction::Write(writes) => operates && writes.iter().all(|it| it.store() != RESPONSES_STORE),
             TenantAction::Authority(action) => {
                 operates && matches!(**action, AuthorityAction::AddDomain(_) | AuthorityAction::RemoveDomain(_))
@@ -169,7 +171,9 @@ impl State {
         let compute = |it: &Resources| (it.cpu_millis, it.memory_bytes);
         let (files, old_files) = (files_bytes(&release.workload), files_bytes(&current.workload));
         let disk_max = self.approved_disk_bytes().saturating_add(files.saturating_mul(UNPACKING_FACTOR_MAX));
+        let cached_at = |it: &Release| CacheSettings::of(&it.env).map(|settings| settings.at).unwrap_or_default();
         let changes = [
+            ("cache.at", self.rules >= RULES_OF_CACHES && cached_at(release) != cached_at(current)),
             ("place.home", *home != old.home),
             ("place.away", *away != old.away),
             ("place.voters", *voters != old.voters),

@@ -24,8 +24,10 @@ use bocage_scheduling::placement::Policy;
 /// 28: checkpoints, proofs of faults, token roles, and object lock and billed sizes that do not trust the gateway.
 /// 29: format 2 of a bucket's index, holders of its shards, events for its retention, and no token changes `restore.window`.
 /// 30: operations, which finish a restore, undelete, import or change of a group without the CLI; pauses;
-/// contracts with operators; and failed releases leave the history first.
+/// contracts with operators; the edge cache; and failed releases leave the history first.
 pub const RULES_MAX: u32 = 30;
+/// From these rules on the cell counts purges, and appoints remote caches.
+pub const RULES_OF_CACHES: u32 = 30;
 /// From these rules on any node of the billing hoster can sign directives, and an app can outlive that hoster.
 pub const RULES_OF_OPERATORS: u32 = 30;
 /// From these rules on the cell keeps the voters' claims to pause.

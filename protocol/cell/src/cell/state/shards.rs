@@ -6,6 +6,7 @@ use bocage_membership::identity::{Envelopes as _, Signed};
 use super::{
     RULES_OF_INDEX_2, Refusal, State, no,
     place::{self, Place, Wanted},
+    rules::RULES_OF_CACHES,
 };
 use crate::cell::{
     Candidate, Grant, Role,
@@ -61,7 +62,7 @@ impl State {
             }
             let price = place.cost.price.ok_or_else(|| no(Code::Invalid, "the holder's offer has no prices"))?;
             shards.numbered = shards.numbered.saturating_add(1);
-            shards.holders.push(Holder { number: shards.numbered, slot: *slot, at: location(&place), price });
+            shards.holders.push(Holder { number: shards.numbered, slot: *slot, at: place.location(), price });
             places.push(place);
         }
         // A successor costs about as much as the holder that it replaces.
@@ -71,21 +72,30 @@ impl State {
             let before = shards.of_slot(*slot).next().filter(|_| !is_first);
             let fault = before.and_then(|it| shards.fault(it, &voters, &self.policy));
             let replaces = before.map(|it| it.at.clone()).zip(fault);
-            self.record_incident(&Incident::HolderAdded { at: location(&place), replaces });
+            self.record_incident(&Incident::HolderAdded { at: place.location(), replaces });
         }
         self.shards = Some(shards);
         Ok(())
     }
 
-    /// The statements are inside a report, so the driver has not checked their signatures.
     fn accept_holder(&self, candidate: &Candidate, grant: &Signed<Grant>) -> Result<Place, Refusal> {
+        let policy = Shards::policy(&self.policy, grant.open().map_or(0, |granted| granted.resources.disk_bytes));
+        let wanted = Wanted { purpose: Shards::purpose(self.cell), policy: &policy, ..self.wanted(Role::Learn) };
+        self.accept_outsider(&wanted, candidate, grant)
+    }
+
+    /// Accepts a node that becomes no member. Its statements are inside a report, so the driver has not checked their
+    /// signatures.
+    pub(super) fn accept_outsider(
+        &self,
+        wanted: &Wanted<'_>,
+        candidate: &Candidate,
+        grant: &Signed<Grant>,
+    ) -> Result<Place, Refusal> {
         let mut envelopes = vec![grant.envelope()];
         candidate.envelopes(&mut envelopes);
         let signed = envelopes.iter().try_for_each(|it| it.check()).and_then(|()| grant.open());
-        let granted =
-            signed.map_err(|error| no(Code::Unauthorised, format!("a holder's statement is forged: {error}")))?;
-        let policy = Shards::policy(&self.policy, granted.resources.disk_bytes);
-        let wanted = Wanted { purpose: Shards::purpose(self.cell), policy: &policy, ..self.wanted(Role::Learn) };
+        signed.map_err(|error| no(Code::Unauthorised, format!("a holder's statement is forged: {error}")))?;
         let candidate = &Candidate { credentials: self.unshown(candidate.credentials.clone()), ..candidate.clone() };
         let place = wanted.accept(candidate, grant)?;
         self.check_notice(candidate).map(|()| place)
@@ -133,19 +143,21 @@ impl State {
         (voters.iter().filter(confirms).count() > voters.len() / 2).then_some(holder)
     }
 
-    /// The ledger's replicas, with the holders of shards. No member's site can pass for a holder's.
+    /// The ledger's replicas, with the holders of shards and the remote caches. No member's site can pass for theirs.
     pub(super) fn data_holders(&self) -> Vec<Location> {
         let with_site = |at: Location, end: &str| {
-            let name = if self.rules < RULES_OF_INDEX_2 {
-                &at.site.0
-            } else {
-                at.site.0.trim_end_matches(Location::OF_SHARDS)
-            };
+            let marks = [(RULES_OF_INDEX_2, Location::OF_SHARDS), (RULES_OF_CACHES, Location::OF_CACHE)];
+            let marks = || marks.into_iter().filter(|(rules, _)| self.rules >= *rules);
+            let mut name = at.site.0.as_str();
+            while let Some(shorter) = marks().find_map(|(_, mark)| name.strip_suffix(mark)) {
+                name = shorter;
+            }
             Location { site: Site([name, end].concat()), ..at }
         };
         let holders =
             self.shards.iter().flat_map(|it| &it.holders).map(|it| with_site(it.at.clone(), Location::OF_SHARDS));
-        self.members().map(|it| with_site(it.into(), "")).chain(holders).collect()
+        let caches = self.cache_locations().map(|at| with_site(at, Location::OF_CACHE));
+        self.members().map(|it| with_site(it.into(), "")).chain(holders).chain(caches).collect()
     }
 
     fn codes(&self) -> bool {
@@ -154,15 +166,5 @@ impl State {
 
     pub(super) fn voter_nodes(&self) -> Vec<NodeId> {
         self.members.voters().map(|it| it.node).collect()
-    }
-}
-
-fn location(place: &Place) -> Location {
-    Location {
-        node: place.node,
-        operator_id: place.operator,
-        operator: place.operator_name.clone(),
-        site: place.site.clone(),
-        jurisdiction: place.jurisdiction,
     }
 }

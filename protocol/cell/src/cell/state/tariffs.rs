@@ -69,6 +69,7 @@ impl State {
             })
             .collect();
         tariffs.extend(self.shard_tariffs());
+        tariffs.extend(self.cache_tariffs());
         tariffs
     }
 

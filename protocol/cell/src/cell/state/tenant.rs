@@ -69,6 +69,9 @@ impl State {
         if let Some(result) = self.take_group_request(signed.key(), &action) {
             return result;
         }
+        if let Some(result) = self.take_purge(&action) {
+            return result;
+        }
         self.check_operation(&action)?;
         self.check_bucket(&action)?;
         self.check_spending(&action)?;

@@ -15,6 +15,7 @@ impl State {
 
     /// The carrier needs a location, so an incident that no node reported gets the first member's.
     pub(in crate::cell::state) fn record_carried(&mut self, by: Option<NodeId>, kind: &str, incident: &[u8]) {
+        self.purge_after(kind);
         let at = by.and_then(|node| self.location_of(node)).or_else(|| self.members().next().map(Location::from));
         if let Some(at) = at
             && let Some(mut history) = self.history.take()

@@ -54,10 +54,12 @@ impl History {
         }
     }
 
-    /// Whether holders of shards have come or gone since the ledger was updated.
+    /// Whether holders of shards or remote caches have come or gone since the ledger was updated.
     fn lacks_holders_of(&self, state: &State) -> bool {
         let listed = || self.ledger.replicas.iter().filter(|it| it.until.is_none()).map(|it| it.holder.clone());
-        state.shards.is_some() && listed().collect::<BTreeSet<_>>() != state.data_holders().into_iter().collect()
+        let has_cache = state.cache.is_some() || listed().any(|holder| holder.site.0.ends_with(Location::OF_CACHE));
+        let may_differ = state.shards.is_some() || (has_cache && state.rules >= super::rules::RULES_OF_CACHES);
+        may_differ && listed().collect::<BTreeSet<_>>() != state.data_holders().into_iter().collect()
     }
 
     fn push(&mut self, time: Timestamp, change: Change) {
@@ -79,7 +81,12 @@ fn group(change: &Change) -> u8 {
         // Any node of the mesh can cause these.
         _ if matches!(change.incident_kind(), Some("refused" | "refusal_lifted")) => 3,
         // A crash loop repeats the excepted kinds, and must not push out a restore.
-        _ if change.incident_kind().is_some_and(|kind| !matches!(kind, "health" | "out_of_memory" | "price_rose")) => 4,
+        _ if change
+            .incident_kind()
+            .is_some_and(|kind| !matches!(kind, "health" | "out_of_memory" | "price_rose" | "cache_purged")) =>
+        {
+            4
+        }
         Change::Noted { .. } | Change::MoveRequested { .. } => 3,
         Change::InstanceStarted { is_failover: false, .. }
         | Change::InstanceFailed { .. }

@@ -112,6 +112,10 @@ impl State {
         }
     }
 
+    pub(super) fn price_ceiling(&self) -> Option<Ceiling> {
+        self.rollouts.as_ref()?.current.ceiling
+    }
+
     pub(super) fn file_secrets(&self) -> &[String] {
         self.rollouts.as_ref().map_or(&[], |it| &it.current.file_secrets)
     }

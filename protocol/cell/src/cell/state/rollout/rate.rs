@@ -17,7 +17,7 @@ impl State {
         &self,
         Place { jurisdiction, cost, .. }: &Place,
     ) -> Result<(), Refusal> {
-        let ceiling = self.rollouts.as_ref().and_then(|it| it.current.ceiling);
+        let ceiling = self.price_ceiling();
         if ceiling.is_some_and(|it| !it.allows(&self.policy, *jurisdiction, cost.per_hour, cost.currency)) {
             return Err(no(Code::Unplaceable, "the instance would exceed the app's price ceiling"));
         }

@@ -19,10 +19,11 @@ use crate::cell::{
     state::{Effects, RULES_OF_CONTRACTS, RULES_OF_DATA, RULES_OF_DELETION, RULES_OF_ROLLOUTS, State, leases::cut, no},
 };
 use crate::cell::{
+    cache::{Cache, Report as CacheReport},
     group_operation::{GroupOperation, Part, Report as GroupReport},
     operation::{Operation, Report},
     pause::Pauses,
-    state::rules::{RULES_OF_OPERATIONS, RULES_OF_PAUSES},
+    state::rules::{RULES_OF_CACHES, RULES_OF_OPERATIONS, RULES_OF_PAUSES},
 };
 
 /// The kind and the encoding of an event that a node reports.
@@ -55,6 +56,9 @@ impl State {
                 self.take_group_report(new.by, read(&new.value)?)?;
             }
             (Pauses::KEY, _) if self.rules >= RULES_OF_PAUSES => self.take_pause_request(new.by, read(&new.value)?)?,
+            (CacheReport::KEY, _) if self.rules >= RULES_OF_CACHES => {
+                self.take_cache_report(new.by, read(&new.value)?)?
+            }
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(Incident::FAULT_PROVEN)) if self.rules >= crate::cell::state::RULES_OF_INTEGRITY => {
                 return Err(no(Code::Unauthorised, "naming an operator needs a proof"));
@@ -129,6 +133,7 @@ impl State {
         for (key, value) in [
             (Operation::KEY, self.operation.as_ref().map(codec::encode)),
             (GroupOperation::KEY, self.group_operation.as_ref().map(codec::encode)),
+            (Cache::KEY, self.cache.as_ref().map(codec::encode)),
             (Part::KEY, self.published_part().as_ref().map(codec::encode)),
         ] {
             if let Some(value) = value {

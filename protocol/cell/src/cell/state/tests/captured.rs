@@ -12,12 +12,14 @@ const CAPTURED: [&str; 3] = ["backup-plan/1", "bucket-retention/1", "ports/1"];
 /// Records that a tenant sets or relies on, and that a new app gets anew.
 const LEFT_OUT: [&str; 2] = ["contract/1", "tls/1"];
 /// Records that the nodes keep about their own work, or derive from the data.
-const NO_SETTINGS: [&str; 29] = [
+const NO_SETTINGS: [&str; 31] = [
     "\\0deployments/1",
     "\\0volume-recovery/1",
     "archive-lag/1",
     "archive/1",
     "backup/1",
+    "cache-report/1",
+    "cache/1",
     "cron",
     "data/1",
     "deletion/1",
@@ -62,7 +64,7 @@ fn every_part_of_the_state_is_captured_or_left_out() {
         format: _, cell: _, mesh: _, tenant: _, tenant_key: _, tenant_lineage: _, line: _, writer: _, rules: _,
         applied: _, time: _, round_trip: _, digest: _, removed: _, members: _, leases: _, tenant_sessions: _,
         data_sessions: _, recovered: _, charter: _, set_backs: _, leap: _, data: _, deletion: _, guard: _, shards: _,
-        operation: _, pauses: _, group_operation: _, share: _,
+        operation: _, pauses: _, group_operation: _, share: _, cache: _,
     } = &story.state;
     let capture = story.state.capture();
     assert_eq!((&capture.release.workload, &capture.release.policy), (&releases.current().release.workload, policy));

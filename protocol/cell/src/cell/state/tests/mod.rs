@@ -14,6 +14,7 @@ mod hosting;
 mod data;
 mod bucket;
 mod shards;
+mod cache;
 mod object_lock;
 mod authority;
 mod roles;
