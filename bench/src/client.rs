@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use http::{Method, Request, Response, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -16,6 +16,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) struct Client {
     edge: String,
     host: String,
+    /// Each request has them.
+    fields: HeaderMap,
     connection: Option<SendRequest<Full<Bytes>>>,
 }
 
@@ -36,7 +38,12 @@ pub(crate) struct Acknowledged {
 
 impl Client {
     pub(crate) fn new(edge: &str, host: &str) -> Self {
-        Self { edge: edge.to_owned(), host: host.to_owned(), connection: None }
+        Self { edge: edge.to_owned(), host: host.to_owned(), fields: HeaderMap::new(), connection: None }
+    }
+
+    pub(crate) fn with_field(mut self, name: HeaderName, value: &'static str) -> Self {
+        self.fields.append(name, HeaderValue::from_static(value));
+        self
     }
 
     /// One request; an error is a connection that broke, or no answer in time.
@@ -103,6 +110,9 @@ impl Client {
             self.connection = Some(sender);
         }
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, &self.host);
+        for (name, value) in &self.fields {
+            request = request.header(name, value);
+        }
         if let Some(key) = key {
             request = request.header("idempotency-key", key);
         }

@@ -9,7 +9,7 @@ pub(super) const FILE_BYTES: usize = 4 << 10;
 pub(super) const PAGE_BYTES: usize = 1 << 10;
 pub(super) const WEB_CLIENTS: usize = 32;
 
-pub(super) const CASES: [Case; 16] = [
+pub(super) const CASES: [Case; 17] = [
     case("hello", "hello, local instance", Route::Hello, WEB_CLIENTS, Some(0.4)),
     case("hello-remote", "hello, through another node", Route::HelloRemote, WEB_CLIENTS, Some(0.8)),
     case("put-1", "put", Route::Put, 1, Some(1.0)),
@@ -22,6 +22,7 @@ pub(super) const CASES: [Case; 16] = [
     case("container", "container, local edge", Route::Container, WEB_CLIENTS, Some(1.5)),
     case("container-remote", "container, through another node", Route::ContainerRemote, WEB_CLIENTS, Some(1.0)),
     case("container-volume", "container with a volume", Route::ContainerVolume, WEB_CLIENTS, Some(1.8)),
+    case("cache-hit", "cached page of a container", Route::CacheHit, WEB_CLIENTS, Some(1.0)),
     case("s3-put-4k", "S3 PUT of 4 KiB", Route::S3Put(4 << 10), S3_CLIENTS, Some(1.0)),
     case("s3-get-4k", "S3 GET of 4 KiB", Route::S3Get(4 << 10), S3_CLIENTS, Some(1.0)),
     case("s3-put-1m", "S3 PUT of 1 MiB", Route::S3Put(1 << 20), S3_CLIENTS, Some(1.0)),
@@ -50,6 +51,7 @@ pub(crate) enum Route {
     Container,
     ContainerRemote,
     ContainerVolume,
+    CacheHit,
     /// With the object's size in bytes.
     S3Put(usize),
     S3Get(usize),
@@ -80,7 +82,7 @@ impl Route {
             Self::Hello | Self::HelloRemote => Suite::Components,
             Self::Put | Self::PutSpread | Self::Get => Suite::Keys,
             Self::File | Self::FileHttps => Suite::Sites,
-            Self::Container | Self::ContainerRemote | Self::ContainerVolume => Suite::Containers,
+            Self::Container | Self::ContainerRemote | Self::ContainerVolume | Self::CacheHit => Suite::Containers,
             Self::S3Put(_) | Self::S3Get(_) => Suite::Buckets,
         }
     }
@@ -92,7 +94,7 @@ impl Route {
             Self::Put | Self::PutSpread => "ok".len(),
             Self::Get => VALUE_BYTES,
             Self::File | Self::FileHttps => FILE_BYTES,
-            Self::Container | Self::ContainerRemote | Self::ContainerVolume => PAGE_BYTES,
+            Self::Container | Self::ContainerRemote | Self::ContainerVolume | Self::CacheHit => PAGE_BYTES,
             Self::S3Put(_) => 0,
             Self::S3Get(bytes) => bytes,
         }

@@ -70,7 +70,7 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options, rounds: usize) -
         }
         eprintln!("{}", case.name());
         let (mut ours, mut others, mut theirs) = (Side::of(&mut subject, case).await?, Vec::new(), None);
-        for baseline in baselines.iter_mut().filter(|it| it.supports(suite)) {
+        for baseline in baselines.iter_mut().filter(|it| it.supports(suite) && it.has(case.route)) {
             others.push(Side::of(baseline, case).await?);
         }
         let mut servers = Servers::new()?;
@@ -100,6 +100,7 @@ fn peer(route: Route, store: Store) -> (&'static str, &'static [&'static str]) {
         Route::File => ("nginx", &["nginx"]),
         Route::FileHttps => ("Caddy", &["caddy"]),
         Route::Container | Route::ContainerVolume => ("nginx as proxy", &["nginx"]),
+        Route::CacheHit => ("nginx proxy_cache", &["nginx"]),
         Route::ContainerRemote => ("Traefik", &["nginx", "traefik"]),
         Route::S3Put(_) | Route::S3Get(_) => match store {
             Store::Garage => ("Garage", &["garage"]),
@@ -118,6 +119,7 @@ async fn start_peer(route: Route, store: Store, servers: &mut Servers) -> anyhow
         Route::File => page(web::nginx_file(route.body_bytes(), servers).await?),
         Route::FileHttps => web::caddy(servers).await?,
         Route::Container | Route::ContainerVolume => page(web::nginx_proxy(&web::app(servers).await?, servers).await?),
+        Route::CacheHit => page(web::nginx_cache(&web::app(servers).await?, servers).await?),
         Route::ContainerRemote => page(web::traefik(&web::app(servers).await?, servers).await?),
         Route::S3Put(bytes) => Load::S3(store.start(bytes, servers).await?),
         Route::S3Get(bytes) => Load::S3(store.start(bytes, servers).await?.into_reads().await?),

@@ -1,5 +1,5 @@
 //! One binary's demo, to which each app is deployed when a row first needs it.
-use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt as _};
+use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt as _, process::Command};
 
 use anyhow::{Context as _, bail, ensure};
 
@@ -13,7 +13,7 @@ use super::{
 use crate::{
     demo::{Demo, Deployed},
     images::image,
-    process::with_children,
+    process::{output, with_children},
 };
 
 /// Deploys to try until one puts the instance on its cell's leader.
@@ -33,6 +33,7 @@ enum App {
     Site,
     Nginx,
     NginxWithVolume,
+    NginxWithCache,
 }
 
 impl Subject {
@@ -48,6 +49,11 @@ impl Subject {
             Suite::Sites | Suite::Buckets => !node.edge_tls.is_empty(),
             Suite::Containers => node.runner_pid.is_some() && self.demo.home().metadata().is_ok_and(|it| it.uid() == 0),
         }
+    }
+
+    /// Releases up to 0.3.0 have no cache.
+    pub(super) fn has(&self, route: Route) -> bool {
+        !matches!(route, Route::CacheHit) || output(Command::new(self.demo.binary()).args(["cache", "--help"])).is_ok()
     }
 
     /// Daemons, runners, volume services and holders. Containers descend from the holders, and are left out.
@@ -66,6 +72,7 @@ impl Subject {
             Route::File | Route::FileHttps => (App::Site, "/"),
             Route::Container | Route::ContainerRemote => (App::Nginx, "/index.html"),
             Route::ContainerVolume => (App::NginxWithVolume, "/index.html"),
+            Route::CacheHit => (App::NginxWithCache, "/index.html"),
             Route::S3Put(bytes) => return Ok(Load::S3(self.bucket(bytes)?)),
             Route::S3Get(bytes) => return Ok(Load::S3(self.bucket(bytes)?.into_reads().await?)),
         };
@@ -116,6 +123,7 @@ impl Subject {
                 demo.deploy("site", "site.path = 'public'")
             }
             App::Nginx => demo.deploy("nginx", &nginx()?),
+            App::NginxWithCache => demo.deploy("cached", &format!("{}\ncache.paths.'/' = '1d'", nginx()?)),
             App::NginxWithVolume => demo.deploy("volume", &format!("{}\nvolumes.data.path = '/data'", nginx()?)),
         }
     }

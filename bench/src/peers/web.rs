@@ -32,6 +32,11 @@ pub(super) async fn nginx_proxy(app: &str, servers: &mut Servers) -> anyhow::Res
     nginx(&upstream, "proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection '';", servers).await
 }
 
+pub(super) async fn nginx_cache(app: &str, servers: &mut Servers) -> anyhow::Result<String> {
+    let location = format!("proxy_pass http://{app}; proxy_cache pages; proxy_cache_valid 200 1d;");
+    nginx("proxy_cache_path pages keys_zone=pages:1m;", &location, servers).await
+}
+
 /// One process.
 async fn nginx(upstream: &str, location: &str, servers: &mut Servers) -> anyhow::Result<String> {
     let address = free_address()?;

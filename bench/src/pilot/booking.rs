@@ -93,7 +93,8 @@ pub(super) fn new_project(session: &Session<'_>, kind: Kind) -> Project {
         Kind::Site => format!("site-{number}"),
         Kind::Bucket => BUCKET.to_owned(),
     };
-    Project { name, kind, number, release: 1, has_history: session.setup.with_history }
+    let has_cache = session.setup.with_caches && kind == Kind::Sqlite && number.is_multiple_of(3);
+    Project { name, kind, number, release: 1, has_history: session.setup.with_history, has_cache }
 }
 
 /// Adds the app to the mesh and the model, and starts its writer. Returns whether there was room.

@@ -193,6 +193,7 @@ impl Options {
             with_faults: false,
             with_backups: false,
             with_history: false,
+            with_caches: false,
             write_interval: Duration::from_millis(self.write_interval_ms),
             slack: 1,
         })

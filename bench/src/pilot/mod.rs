@@ -106,6 +106,7 @@ async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64
         with_faults: true,
         with_backups: options.needs_backups(),
         with_history: false,
+        with_caches: true,
         write_interval: Duration::from_millis(options.write_interval_ms),
         slack: options.slack,
     };

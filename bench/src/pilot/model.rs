@@ -59,6 +59,10 @@ impl Model {
         self.serving().filter(move |app| app.project.kind == kind)
     }
 
+    pub(super) fn cached(&self) -> impl Iterator<Item = &App> {
+        self.serving().filter(|app| app.project.has_cache)
+    }
+
     pub(super) fn backed_up(&self) -> impl Iterator<Item = &App> {
         self.serving().filter(|app| app.backups.is_some())
     }

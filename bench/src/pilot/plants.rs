@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 use anyhow::Context as _;
 use bytes::Bytes;
 use clap::ValueEnum;
-use http::Method;
+use http::{Method, header};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -13,9 +13,9 @@ use super::{
     checks::{
         availability::{Allowance, RESTART_MAX},
         history::Mark,
-        payment,
+        payment, privacy,
     },
-    operations::{failure, kill_node},
+    operations::{failure, kill_node, purge},
     session::Session,
     settling::await_service,
     workload::{Kind, LEDGER_PATH, bucket::Bucket},
@@ -38,6 +38,8 @@ pub(super) enum Plant {
     LostHistory,
     /// Kill a billing hoster, and take it for excluded although nobody has voted
     UnpaidApp,
+    /// Fill a cache with a page for a visitor whom the app knows by a header that it does not vary by
+    LeakedPage,
 }
 
 impl Plant {
@@ -54,6 +56,7 @@ impl Plant {
             Self::LocalPrune => prune_early(session, &name).await,
             Self::LostHistory => expect_older_history(session, &name).await,
             Self::UnpaidApp => lose_hoster(session, &name).await,
+            Self::LeakedPage => leak_page(session).await,
         }
     }
 }
@@ -113,6 +116,12 @@ async fn lose_hoster(session: &mut Session<'_>, name: &str) -> anyhow::Result<()
     await_service(session).await;
     session.mesh.forget(&hoster);
     payment::check(session).await
+}
+
+async fn leak_page(session: &Session<'_>) -> anyhow::Result<()> {
+    let app = session.model.cached().next().context("no app has a cache")?;
+    purge::run(session, app).await?;
+    privacy::fetch(app, &session.cli().entrance(0).edge, "public", (header::FROM, "planted")).await.map(drop)
 }
 
 impl fmt::Display for Plant {

@@ -149,6 +149,7 @@ impl Options {
             with_faults: false,
             with_backups: false,
             with_history: true,
+            with_caches: false,
             write_interval: Duration::from_millis(self.write_interval_ms),
             slack: 1,
         })

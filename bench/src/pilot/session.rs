@@ -36,6 +36,8 @@ pub(super) struct Setup {
     pub(super) with_backups: bool,
     /// Whether all databases keep a point-in-time history, and not only those with backups.
     pub(super) with_history: bool,
+    /// Whether every third `SQLite` database has an edge cache.
+    pub(super) with_caches: bool,
     pub(super) write_interval: Duration,
     pub(super) slack: u32,
 }

@@ -1,6 +1,7 @@
 #!/bin/sh
 # A table of numbered rows in SQLite, or in PostgreSQL if PGDATA is set. `ledger.sh serve` starts the database and a web
-# server, which runs this file as a CGI script for the queries insert=ROW, delete=ROW, rows, verify, release and settings.
+# server, which runs this file as a CGI script for the queries insert=ROW, delete=ROW, rows, verify, release, settings,
+# page=public and page=private. A page is unique, names its visitor, and may be cached unless it is private.
 # With DATABASE set, it is a web tier that passes the queries on to that host, and does not start with a broken SECRET.
 set -eu
 
@@ -57,6 +58,7 @@ answer() {
     verify) verify ;;
     release) echo "$RELEASE" ;;
     settings) settings ;;
+    page=*) echo "$RELEASE $(cat /proc/sys/kernel/random/uuid) ${HTTP_COOKIE:-${HTTP_AUTHORIZATION:-${HTTP_FROM:-anonymous}}}" ;;
     *) return 1 ;;
     esac
 }
@@ -64,4 +66,9 @@ answer() {
 [ "${1:-}" != serve ] || serve
 status='200 OK'
 body=$(answer 2>&1) || status='500 Internal Server Error'
-printf 'Status: %s\r\nContent-Length: %s\r\n\r\n%s' "$status" "${#body}" "$body"
+printf 'Status: %s\r\n' "$status"
+case "$QUERY_STRING" in
+page=public*) printf 'Cache-Control: public, max-age=3600\r\n' ;;
+page=private*) printf 'Cache-Control: private, max-age=3600\r\n' ;;
+esac
+printf 'Content-Length: %s\r\n\r\n%s' "${#body}" "$body"

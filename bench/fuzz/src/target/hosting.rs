@@ -28,8 +28,12 @@ pub(super) const VOLUME: Target = Target {
     bytes_max: 32 << 10,
     ..target("volume", "volume messages, log entries and snapshots", bocage_volume::fuzz, volume_seeds)
 };
-pub(super) const WEB: Target =
-    target("web", "a site's request headers, hostnames, addresses, invites and PEM files", web, web_seeds);
+pub(super) const WEB: Target = target(
+    "web",
+    "requests' and cached responses' headers, hostnames, addresses, invites and PEM files",
+    web,
+    web_seeds,
+);
 
 const fn target(name: &'static str, about: &'static str, run: fn(&[u8]), seeds: fn() -> Seeds) -> Target {
     Target { name, about, run, seeds, bytes_max: 16 << 10, heap: None }
@@ -175,6 +179,7 @@ fn web(bytes: &[u8]) {
     let _ = (bocage_node::transport::parse_addresses(text), bocage_node::hoster::Conditions::parse(bytes));
     let _ = bocage_node::public::invites::from_text::<bocage_node::public::invites::Access>("", text);
     let _ = bocage_tls::Identity::from_pem(bytes, bytes);
+    let _ = (bocage_edge::internal::fuzz_cache_fields(bytes), bocage_protocol::internal::cache::Settings::parse(text));
 }
 
 fn web_seeds() -> Seeds {
@@ -184,6 +189,7 @@ fn web_seeds() -> Seeds {
         ("address", b"[2001:db8::1]:4001"),
         ("tags", b"W/\"b\", \"a\""),
         ("ranges", b"bytes=0-9, -5, 990-"),
+        ("directives", b"max-age=5, private=\"a, b\", stale-if-error=9"),
         ("hostname", "https://Bücher.example./".as_bytes()),
         ("pem", b"-----BEGIN CERTIFICATE-----\nMAMCAQE=\n-----END CERTIFICATE-----\n"),
     ])

@@ -6,6 +6,7 @@ pub(super) mod recall;
 pub(super) mod history;
 pub(super) mod payment;
 pub(super) mod completion;
+pub(super) mod privacy;
 pub(super) mod hygiene;
 
 use std::{fmt, ops::Range, time::Instant};
@@ -23,6 +24,7 @@ pub(super) enum Property {
     Recall,
     Payment,
     Completion,
+    Privacy,
     Hygiene,
 }
 
@@ -39,6 +41,7 @@ pub(super) async fn run(session: &mut Session<'_>, window: &Range<Instant>) {
     durability::check(session).await;
     recall::check(session).await;
     completion::check(session).await;
+    privacy::check(session).await;
     hygiene::check(session);
 }
 

@@ -83,6 +83,10 @@ impl Cli {
         entrances[client % entrances.len()].clone()
     }
 
+    pub(crate) fn entrances(&self) -> Vec<Node> {
+        self.entrances.lock().expect("no thread panics with the entrances").clone()
+    }
+
     pub(super) fn set_entrances(&self, nodes: Vec<Node>) {
         *self.entrances.lock().expect("no thread panics with the entrances") = nodes;
     }

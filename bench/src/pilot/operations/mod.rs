@@ -1,6 +1,7 @@
 //! What can happen in a step, one file each. To add an operation, implement [`Operation`] and list it in [`ALL`].
 mod deploy;
 mod redeploy;
+pub(super) mod purge;
 mod delete;
 mod undelete;
 mod kill_deploy;
@@ -68,6 +69,7 @@ pub(super) const ALL: &[&dyn Operation] = &[
     &new_disk::NewDisk,
     &departure::Departure::Leave,
     &departure::Departure::Exclude,
+    &purge::Purge,
 ];
 
 #[async_trait(?Send)]

@@ -38,6 +38,7 @@ pub(crate) struct Project {
     pub(crate) number: usize,
     pub(crate) release: u64,
     pub(crate) has_history: bool,
+    pub(crate) has_cache: bool,
 }
 
 impl Project {
@@ -98,8 +99,9 @@ x-bocage: {{ secrets: {{ SECRET: generate }} }}
     fn database(&self, image: &str) -> String {
         let journal_mode = if self.number.is_multiple_of(2) { "wal" } else { "delete" };
         let restore = if self.has_history { "restore.window = '1d'\n" } else { "" };
+        let cache = if self.has_cache { "cache = { size = '4 MiB', stale = '1h' }\n" } else { "" };
         format!(
-            "{restore}container = {{ image = '{image}', port = 8080 }}\n\
+            "{restore}{cache}container = {{ image = '{image}', port = 8080 }}\n\
              env = {{ RELEASE = '{}', JOURNAL_MODE = '{journal_mode}' }}\n\
              resources = {{ memory = '{DATABASE_MEMORY_MIB} MiB', cpu = '{DATABASE_CPU_MILLIS}m', disk = '128 MiB' }}\n\
              volumes.data = {{ path = '/data', size = '512 MiB' }}\n",
