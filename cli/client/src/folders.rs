@@ -38,6 +38,11 @@ pub fn images() -> Result<PathBuf, Failure> {
     Ok(cache()?.join("images"))
 }
 
+/// Where Git repositories are checked out during a build.
+pub(crate) fn checkouts() -> Result<PathBuf, Failure> {
+    Ok(cache()?.join("checkouts"))
+}
+
 /// Where a tenant's signed statements are kept.
 pub fn statements() -> Result<PathBuf, Failure> {
     Ok(data()?.join("statements"))

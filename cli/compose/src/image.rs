@@ -1,8 +1,12 @@
 //! `image`, `build` and `platform`.
 
+use std::path::PathBuf;
+
 use bocage_image::{Build, Source};
 
-use crate::{error::Result, interpolate::Environment, keys, node::Node, translate::Translator, values};
+use crate::{
+    error::Result, interpolate::Environment, keys, node::Node, repository::Repository, translate::Translator, values,
+};
 
 impl Translator<'_> {
     pub(crate) fn image(&mut self, name: &str, node: &Node) -> Result {
@@ -23,17 +27,10 @@ impl Translator<'_> {
 
     fn build(&mut self, node: &Node) -> Result<Build> {
         self.check_keys(node, &keys::BUILD)?;
-        if node.optional("context", Node::text)?.is_some_and(|it| it.contains("://") || it.starts_with("git@")) {
-            return Err(
-                node.error("a remote build context is unsupported", "Clone the repository, and give its directory.")
-            );
-        }
         let args = self.assign(Environment::new(), node.get("args"))?;
         args.iter().try_for_each(|(_, value)| values::check_early(value, "build.args", node))?;
         Ok(Build {
-            context: node
-                .optional("context", |it| self.variables.path(it))?
-                .unwrap_or_else(|| self.variables.directory(node)),
+            context: node.optional("context", |it| self.context(it))?.unwrap_or_else(|| self.variables.directory(node)),
             dockerfile: node
                 .optional("dockerfile", Node::text)?
                 .filter(|it| !it.is_empty())
@@ -41,6 +38,18 @@ impl Translator<'_> {
             target: node.optional("target", Node::string)?.filter(|it| !it.is_empty()),
             args,
         })
+    }
+
+    fn context(&self, node: &Node) -> Result<PathBuf> {
+        let text = node.text()?;
+        match Repository::parse(text).map_err(|(message, help)| node.error(message, help))? {
+            None => self.variables.path(node),
+            Some(_) if self.project.previous.is_plain => {
+                Err(node
+                    .error("this program cannot build from a Git URL", "Clone the repository, and give its directory."))
+            }
+            Some(_) => Ok(text.into()),
+        }
     }
 
     pub(crate) fn platform(&mut self, node: &Node) -> Result {

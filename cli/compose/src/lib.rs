@@ -19,6 +19,7 @@ mod keys;
 mod service;
 mod command;
 mod image;
+mod repository;
 mod resources;
 mod replicas;
 mod memory;
@@ -51,6 +52,12 @@ pub use ranking::Doubt;
 pub use replicas::Replicas;
 pub use values::Generator;
 
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::repository::Repository;
+}
+
 /// In order of preference.
 const FILE_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 
@@ -60,7 +67,7 @@ pub struct Project {
     pub name: String,
     /// Without images, and without mounts for `files`.
     pub app: App,
-    /// By service. Several services may have equal sources.
+    /// By service. Several services may have equal sources. A build's context may be a Git URL, to be checked out first.
     pub images: BTreeMap<String, Source>,
     /// From `platform`, as OCI spells it.
     pub architecture: Option<String>,

@@ -7,7 +7,8 @@ use std::{
 };
 
 use bocage_blob::{Builder, Owner};
-use bocage_image::{Event, Resolved, Source};
+use bocage_compose::internal::Repository;
+use bocage_image::{Build, Event, Resolved, Source};
 use bocage_protocol::{
     capacity::Capabilities,
     manifest::{Container, Manifest},
@@ -18,7 +19,9 @@ use bocage_protocol::{
 use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options};
 
 use super::{
-    Package, compose, single,
+    Package,
+    clone::Checkout,
+    compose, single,
     split::{Piece, Split},
     tier_files,
 };
@@ -165,6 +168,19 @@ pub(super) fn pack_with_tiers(
 }
 
 async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
+    if let Source::Build(build) = source
+        && let Some(repository) = Repository::of(&build.context)
+    {
+        say.step(format!("fetching {} from {repository}", repository.reference));
+        let parent = folders::checkouts()?;
+        let checkout = bocage_task::blocking(move || Checkout::fetch(&repository, &parent)).await?;
+        let local = Source::Build(Build { context: checkout.context.clone(), ..build.clone() });
+        return resolve_here(&local, architecture, say).await;
+    }
+    resolve_here(source, architecture, say).await
+}
+
+async fn resolve_here(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
     if let Source::Reference { text, .. } = source {
         say.detail(format!("resolving {text}"));
     }

@@ -4,6 +4,7 @@ pub mod generated;
 pub mod manifest;
 pub mod existing;
 mod checkout;
+mod clone;
 mod compose;
 mod containers;
 mod inherit;
