@@ -7,7 +7,13 @@ use std::{
 
 use bocage_workload::{App, Condition, Healthcheck, Mount, MountSource, Probe, Service};
 
-use crate::{Error, Location, Project, Replicas, ingress::Public, ports::Port, service::inherit, storage::Choice};
+use crate::{
+    Error, Location, Project, Replicas,
+    ingress::Public,
+    ports::Port,
+    service::inherit,
+    storage::{Choice, Lender},
+};
 
 /// More than a valid project's mounts can cause.
 const WARNINGS_MAX: usize = 20_000;
@@ -34,6 +40,8 @@ pub(crate) struct Pending {
     /// `x-bocage.split`.
     pub(crate) splits: Option<bool>,
     pub(crate) choices: Vec<Choice>,
+    /// By service: those whose anonymous volumes it mounts.
+    pub(crate) lenders: BTreeMap<String, Vec<Lender>>,
     /// The services and targets of bind mounts that are neither kept nor shipped.
     pub(crate) discarded: BTreeSet<(String, String)>,
 }

@@ -20,6 +20,8 @@ pub(crate) type Environment = BTreeMap<String, String>;
 pub(crate) struct Variables {
     /// The shell's variables over those of `.env`.
     pub(crate) values: Environment,
+    /// A service's `environment`, while its `env_file` is read. `values` take precedence.
+    pub(crate) of_service: Environment,
     /// Those that were used without a value or default.
     pub(crate) unset: BTreeSet<String>,
     pub(crate) budget: Budget,
@@ -52,7 +54,8 @@ impl Variables {
     }
 
     pub(crate) fn get(&self, name: &str, at: &Location) -> Option<&String> {
-        self.values.get(name).or_else(|| self.scopes.get(&*at.file)?.values.get(name))
+        let included = || self.scopes.get(&*at.file)?.values.get(name);
+        self.values.get(name).or_else(included).or_else(|| self.of_service.get(name))
     }
 
     /// Gives `path` the variables of the file that names it.

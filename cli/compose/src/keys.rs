@@ -22,9 +22,9 @@ pub(crate) const TOP: Keys = keys("", "version name include services networks vo
 pub(crate) const SERVICE: Keys = keys(
     "",
     "image build platform command entrypoint environment env_file ports expose depends_on links healthcheck secrets \
-     configs volumes tmpfs restart user working_dir hostname container_name networks network_mode stop_signal \
-     stop_grace_period read_only stdin_open cap_add cap_drop deploy scale mem_limit mem_reservation cpus cpu_quota \
-     cpu_period pids_limit shm_size profiles extends init ulimits sysctls extra_hosts x-bocage",
+     configs volumes volumes_from tmpfs restart user working_dir hostname container_name networks network_mode \
+     stop_signal stop_grace_period read_only stdin_open cap_add cap_drop deploy scale mem_limit mem_reservation cpus \
+     cpu_quota cpu_period pids_limit shm_size profiles extends init ulimits sysctls extra_hosts x-bocage",
     "labels label_file annotations logging tty attach develop pull_policy pull_refresh_after dns dns_opt \
      dns_search domainname mac_address security_opt group_add cpu_shares cpuset cpu_count cpu_percent \
      memswap_limit mem_swappiness oom_kill_disable oom_score_adj blkio_config storage_opt isolation",
@@ -109,7 +109,6 @@ fn unsupported(key: &str, node: &Node, keys: &Keys) -> Error {
             return host_access(&path, node);
         }
         "runtime" => "Remove it and use a Linux image. Deploy WebAssembly as a component instead.",
-        "volumes_from" => "Mount the same named volume in both services.",
         "external_links" => "Remove it, and connect to a service name, network alias or public hostname.",
         "post_start" | "pre_stop" => "Move the command to the entrypoint or to x-bocage.release_command.",
         "dockerfile_inline" => "Save the text in a file, and set `dockerfile`.",

@@ -66,6 +66,18 @@ impl Translator<'_> {
     }
 
     fn environment(&mut self, service: &mut Service, node: &Node) -> Result {
+        if !node.list("env_file").is_empty() {
+            self.variables.of_service = self.assign(Environment::new(), node.get("environment"))?.into_iter().collect();
+        }
+        let from_files = self.env_files(node);
+        self.variables.of_service.clear();
+        let mut values = from_files?;
+        self.variables.conceal(&mut values, &node.at)?;
+        service.env = self.assign(values, node.get("environment"))?;
+        Ok(())
+    }
+
+    fn env_files(&mut self, node: &Node) -> Result<Environment> {
         let mut values = Environment::new();
         for file in node.list("env_file") {
             self.check_long(file, &keys::ENV_FILE)?;
@@ -84,9 +96,7 @@ impl Translator<'_> {
                 )?;
             }
         }
-        self.variables.conceal(&mut values, &node.at)?;
-        service.env = self.assign(values, node.get("environment"))?;
-        Ok(())
+        Ok(values)
     }
 
     /// A name without a value takes the shell's, or is unset.
@@ -143,8 +153,11 @@ impl Translator<'_> {
                 service.depends_on.push(Dependency { service: self.enabled(name, entry)?, condition });
             }
         }
+        let mut implied: Vec<_> = self.lenders(node)?.into_iter().map(|it| it.service).collect();
         for link in node.list("links") {
-            let name = self.enabled(link.text()?.split(':').next().unwrap_or_default(), link)?;
+            implied.push(self.enabled(link.text()?.split(':').next().unwrap_or_default(), link)?);
+        }
+        for name in implied {
             if service.depends_on.iter().all(|it| it.service != name) {
                 service.depends_on.push(Dependency { service: name, condition: Condition::Started });
             }

@@ -21,8 +21,12 @@ impl Project {
 
     /// Runs again once the images are known.
     pub(crate) fn settle_anonymous(&mut self) {
-        for index in 0..self.app.services.len() {
+        // A service starts after those whose volumes it borrows. A cycle is reported later.
+        let ordered = self.app.start_order().unwrap_or_else(|_| self.app.services.iter().collect());
+        let position = |service: &&Service| self.app.services.iter().position(|it| it.name == service.name);
+        for index in ordered.iter().filter_map(position).collect::<Vec<_>>() {
             let service = self.app.services[index].name.clone();
+            self.borrow_anonymous(&service);
             for (target, what) in self.candidates(&self.app.services[index]) {
                 let Some(name) = self.anonymous_volume(&service, &target, what) else { continue };
                 let (mounts, source) = (&mut self.app.services[index].mounts, MountSource::Volume(name));
@@ -69,9 +73,19 @@ impl Project {
         let is_disposable = target.split('/').any(|part| DISPOSABLE.split(' ').any(|it| it == part))
             || (self.shipped_to(service).any(|it| Path::new(target).starts_with(it))
                 && !super::contents::is_named_for_data(target.as_ref()));
+        // Only a volume can be shared.
+        let borrower = self.borrower_of(service);
+        let is_scratch = choice.as_ref().map_or(!exists && self.is_scaled(), |it| !it.keeps);
+        if let Some(borrower) = borrower.as_ref().filter(|_| is_scratch) {
+            self.warn(format!(
+                "Service {borrower} does not get {target} from {service}, because that is not a volume. To share it, \
+                 list {service}:{target} in x-bocage.keep and not in `ship`, and run one instance."
+            ));
+            return None;
+        }
         match &choice {
             Some(choice) if !choice.keeps => return None,
-            None if !exists && (is_disposable || self.previous.is_legacy || self.is_scaled()) => {
+            None if !exists && borrower.is_none() && (is_disposable || self.previous.is_legacy || self.is_scaled()) => {
                 self.warn(format!(
                     "Service {service}: writes to {what} {target} are not kept. \
                      To keep them, list {service}:{target} in x-bocage.keep."

@@ -44,13 +44,14 @@ impl Bind {
 
 impl Translator<'_> {
     /// Only records the mount, because other services' mounts of the same path affect it.
-    pub(super) fn bind(&mut self, service: &str, text: &str, Spec { target, read_only, node, .. }: Spec<'_>) -> Result {
+    pub(super) fn bind(&mut self, service: &str, text: &str, spec: Spec<'_>) -> Result {
+        let Spec { target, read_only, node, lender, .. } = spec;
         if text.len() > PATH_BYTES_MAX {
             return Err(node.error(format!("the path exceeds {PATH_BYTES_MAX} bytes"), "Shorten it."));
         }
         let source = self.source(text, node);
         let path = &source.path;
-        let choice = self.project.choice(service, &target, Some(path));
+        let choice = self.project.choice(lender.as_deref().unwrap_or(service), &target, Some(path));
         let is_special =
             path.extension().is_some_and(|it| it == "sock") || (path.exists() && !path.is_file() && !path.is_dir());
         let is_setting = read_only && path.starts_with("/etc") && choice.is_none();
@@ -89,9 +90,23 @@ impl Translator<'_> {
         }
         for bind in &shipped {
             self.ship(bind, &shipped);
+            self.warn_of_frozen_copy(bind, &roots);
         }
         for (bind, is_kept) in others.iter().map(|it| (*it, false)).chain(roots.iter().map(|it| (it.0, true))) {
             self.mount_children(bind, is_kept, &roots);
+        }
+    }
+
+    /// In Docker, a file of a directory that a service writes to shows those writes.
+    fn warn_of_frozen_copy(&mut self, bind: &Bind, roots: &[(&Bind, Root)]) {
+        let writer = roots.iter().map(|it| it.0).find(|it| !it.read_only && bind.is_within(it));
+        if let (Some(writer), None) = (writer, &bind.choice) {
+            let Bind { service, text, .. } = bind;
+            self.warn(format!(
+                "Service {service} gets a copy of {text} with each deploy, and does not see what {} writes to it in \
+                 {}. To share the file, list {text} in x-bocage.keep. To confirm the copy, list it in x-bocage.ship.",
+                writer.service, writer.text
+            ));
         }
     }
 

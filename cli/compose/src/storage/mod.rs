@@ -10,16 +10,14 @@ mod nested;
 mod source;
 mod contents;
 mod anonymous;
+mod borrowed;
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use bocage_workload::{Mount, MountOptions, MountSource, Service};
 
 use self::syntax::{Kind, Spec};
-pub(crate) use self::{binds::Bind, syntax::target};
+pub(crate) use self::{binds::Bind, borrowed::Lender, syntax::target};
 use crate::{Location, Project, error::Result, node::Node, translate::Translator};
 
 /// Mounts in one project, and entries of `x-bocage.keep` and `ship`.
@@ -47,10 +45,10 @@ impl Choice {
 impl Translator<'_> {
     pub(crate) fn mounts(&mut self, service: &mut Service, node: &Node) -> Result {
         // The last mount of a target wins, which is how an override replaces one.
-        let mut specs = BTreeMap::new();
+        let mut specs = self.borrowed_mounts(&service.name, node)?;
         for node in node.list("volumes") {
             self.attempt(|it| {
-                let spec = if node.is_map() { it.long_mount(node) } else { syntax::short_mount(node) }?;
+                let spec = it.mount_spec(node)?;
                 specs.insert(spec.target.clone(), spec);
                 Ok(())
             });
@@ -72,7 +70,13 @@ impl Translator<'_> {
             service.mounts.retain(|it| it.target != target || it.source != MountSource::Tmpfs);
             self.mount(
                 service,
-                Spec { kind: Kind::Tmpfs, target, read_only: options.split(',').any(|it| it == "ro"), node },
+                Spec {
+                    kind: Kind::Tmpfs,
+                    target,
+                    read_only: options.split(',').any(|it| it == "ro"),
+                    node,
+                    lender: None,
+                },
             )?;
         }
         Ok(())

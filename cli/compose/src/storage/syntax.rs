@@ -17,10 +17,16 @@ pub(super) struct Spec<'a> {
     pub(super) target: String,
     pub(super) read_only: bool,
     pub(super) node: &'a Node,
+    /// The service that declares it, if it comes through `volumes_from`.
+    pub(super) lender: Option<String>,
 }
 
 impl Translator<'_> {
-    pub(super) fn long_mount<'n>(&mut self, node: &'n Node) -> Result<Spec<'n>> {
+    pub(super) fn mount_spec<'n>(&mut self, node: &'n Node) -> Result<Spec<'n>> {
+        if node.is_map() { self.long_mount(node) } else { short_mount(node) }
+    }
+
+    fn long_mount<'n>(&mut self, node: &'n Node) -> Result<Spec<'n>> {
         if node.map()?.len() == 1 && node.get("type").is_none() {
             return Err(node.error(
                 "the mount has a space after its colon, or lacks `type`",
@@ -43,14 +49,15 @@ impl Translator<'_> {
             target: target(node.required("target")?.text()?, node)?,
             read_only: node.flag("read_only")?,
             node,
+            lender: None,
         })
     }
 }
 
-pub(super) fn short_mount(node: &Node) -> Result<Spec<'_>> {
+fn short_mount(node: &Node) -> Result<Spec<'_>> {
     let text = node.text()?;
     let Some((colon, _)) = text.match_indices(':').nth(has_drive(text).into()) else {
-        return Ok(Spec { kind: Kind::Anonymous, target: target(text, node)?, read_only: false, node });
+        return Ok(Spec { kind: Kind::Anonymous, target: target(text, node)?, read_only: false, node, lender: None });
     };
     let (source, rest) = (&text[..colon], &text[colon + 1..]);
     let (path, options) = rest.split_once(':').unwrap_or((rest, "rw"));
@@ -67,7 +74,13 @@ pub(super) fn short_mount(node: &Node) -> Result<Spec<'_>> {
     } else {
         Kind::Named(source)
     };
-    Ok(Spec { kind, target: target(path, node)?, read_only: options.split(',').any(|it| it == "ro"), node })
+    Ok(Spec {
+        kind,
+        target: target(path, node)?,
+        read_only: options.split(',').any(|it| it == "ro"),
+        node,
+        lender: None,
+    })
 }
 
 /// `C:\data` or `C:/data`, but not a volume named `v` in `v:/data`.

@@ -42,3 +42,24 @@ fn an_included_project_has_its_own_directory_and_variables() {
         fails(include(list), error);
     }
 }
+
+#[test]
+fn an_env_file_sees_the_shell_then_the_services_environment_then_its_own_lines() {
+    let keys = "env_file: app.env\nenvironment: {DB_HOST: db, SHELL_VAR: service, BOTH: service}";
+    let lines = "BOTH=file\nOWN=file\nURL=postgres://${DB_HOST}/shop\nSEEN=$SHELL_VAR $BOTH $OWN\n";
+    let yaml = web(keys) + "  worker: {image: app, env_file: other.env}";
+    let project = load(yaml, &[("app.env", lines), ("other.env", "SEEN=${DB_HOST:-unset}")]).unwrap();
+    assert_eq!(
+        env(&project.app.services[0]),
+        [
+            "BOTH=service",
+            "DB_HOST=db",
+            "OWN=file",
+            "SEEN=shell service file",
+            "SHELL_VAR=service",
+            "URL=postgres://db/shop"
+        ]
+    );
+    assert_eq!(env(&project.app.services[1]), ["SEEN=unset"]);
+    assert!(!project.warnings.concat().contains("DB_HOST"));
+}

@@ -1,6 +1,8 @@
 mod syntax;
 mod services;
 mod storage;
+mod borrowed;
+mod repositories;
 mod public;
 mod values;
 mod files;

@@ -141,6 +141,17 @@ fn services_share_writable_files() {
 }
 
 #[test]
+fn a_read_only_file_among_kept_data_is_a_copy_with_a_warning_until_the_file_chooses() {
+    let yaml = mounts("./forge:/a, ./forge/app.ini:/c:ro");
+    warns(&load(&yaml, &FILES).unwrap(), "copy of ./forge/app.ini with each deploy, and does not see what web writes");
+    for (key, expected) in [("keep", "dir.forge+ dir.forge+/app.ini"), ("ship", "dir.forge+ ships")] {
+        let project = load(format!("{yaml}x-bocage: {{{key}: [./forge/app.ini]}}"), &FILES).unwrap();
+        assert_eq!(outcome(&project), expected);
+        assert!(!project.warnings.concat().contains("app.ini"), "{:?}", project.warnings);
+    }
+}
+
+#[test]
 fn no_data_is_dropped_silently() {
     let mount = |text| load(web(&format!("volumes:\n- {text}")), &FILES);
     for text in [
