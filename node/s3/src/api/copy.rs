@@ -7,7 +7,7 @@ use super::{
     access::{Attempt, Target},
     attributes::attributes,
     get::Conditions,
-    multipart, put,
+    multipart,
 };
 use crate::{
     Result,
@@ -27,10 +27,9 @@ struct Source {
 }
 
 macro_rules! source_conditions {
-    ($input:ident) => {
+    ($api:ident, $input:ident) => {
         Conditions {
-            matches: $input.copy_source_if_match.take(),
-            none_match: $input.copy_source_if_none_match.take(),
+            tags: $api.request.copy_source_condition()?,
             modified_since: $input.copy_source_if_modified_since.take(),
             unmodified_since: $input.copy_source_if_unmodified_since.take(),
         }
@@ -38,8 +37,8 @@ macro_rules! source_conditions {
 }
 
 pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInput>) -> Result<dto::CopyObjectOutput> {
-    let S3Request { mut input, headers, .. } = request;
-    let source = Source::open(api, &input.copy_source, source_conditions!(input)).await?;
+    let S3Request { mut input, .. } = request;
+    let source = Source::open(api, &input.copy_source, source_conditions!(api, input)).await?;
     let (mut attributes, old) = (attributes!(api, input), source.object.attributes.clone());
     let client = api.encrypt(&mut attributes).await?;
     if !replaces(input.tagging_directive.as_ref().map(dto::TaggingDirective::as_str))? {
@@ -60,11 +59,7 @@ pub(super) async fn copy_object(api: &Api, request: S3Request<dto::CopyObjectInp
         let Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, redirect, .. } = attributes;
         attributes = Attributes { tags, is_public, retention, legal_hold, storage_class, encryption, redirect, ..old };
     }
-    let etag = |name| {
-        let parsed = headers.get::<&str>(name).map(|value| dto::ETagCondition::parse_http_header(value.as_bytes()));
-        parsed.transpose().map_err(|_| s3_error!(InvalidArgument, "Invalid {name} header."))
-    };
-    let condition = put::condition(etag("if-match")?, etag("if-none-match")?);
+    let condition = api.request.condition()?;
     let rules = Rules::of(&api.target().bucket)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let content = source
@@ -92,7 +87,7 @@ pub(super) async fn upload_part_copy(
     request: S3Request<dto::UploadPartCopyInput>,
 ) -> Result<dto::UploadPartCopyOutput> {
     let S3Request { mut input, .. } = request;
-    let source = Source::open(api, &input.copy_source, source_conditions!(input)).await?;
+    let source = Source::open(api, &input.copy_source, source_conditions!(api, input)).await?;
     let number = multipart::part_number(input.part_number)?;
     let (upload, details) = api.client.upload(&input.key, &input.upload_id).await?;
     let client = api.unlock(&details.attributes)?;

@@ -23,7 +23,7 @@ pub(super) async fn delete_object(
     let target = dto::ObjectIdentifier {
         key: input.key,
         version_id: input.version_id,
-        e_tag: input.if_match.and_then(dto::ETagCondition::into_etag),
+        e_tag: api.request.condition()?.matches.map(dto::ETag::Strong),
         last_modified_time: input.if_match_last_modified_time,
         size: input.if_match_size,
     };

@@ -11,14 +11,14 @@ use crate::{
     Result,
     checksum::{Checksum, fields},
     error::{self, ensure},
+    gateway::Condition,
     lifecycle::Rules,
     model::{self, Content, Object, Part, Version},
 };
 
 /// The conditional headers of a read, or of a copy's source.
 pub(super) struct Conditions {
-    pub(super) matches: Option<dto::ETagCondition>,
-    pub(super) none_match: Option<dto::ETagCondition>,
+    pub(super) tags: Condition,
     pub(super) modified_since: Option<dto::Timestamp>,
     pub(super) unmodified_since: Option<dto::Timestamp>,
 }
@@ -36,8 +36,7 @@ pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput
     let object = api.target().found(input.version_id.as_deref())?;
     let client = api.unlock(&object.attributes)?;
     let conditions = Conditions {
-        matches: input.if_match,
-        none_match: input.if_none_match,
+        tags: api.request.condition()?,
         modified_since: input.if_modified_since,
         unmodified_since: input.if_unmodified_since,
     };
@@ -78,7 +77,7 @@ pub(super) async fn get_object(api: &Api, request: S3Request<dto::GetObjectInput
 pub(super) async fn head_object(api: &Api, request: S3Request<dto::HeadObjectInput>) -> Result<dto::HeadObjectOutput> {
     let request = request.map_input(|input| {
         convert!(input => GetObjectInput: bucket key version_id range part_number checksum_mode
-            if_match if_none_match if_modified_since if_unmodified_since)
+            if_modified_since if_unmodified_since)
     });
     let output = get_object(api, request).await?;
     api.reply_header("x-amz-tagging-count", output.tag_count.map(|count| count.to_string()));
@@ -181,12 +180,12 @@ fn override_headers(api: &Api) -> Result {
 impl Conditions {
     /// RFC 9110, 13.2.2.
     pub(super) fn is_modified(&self, content: &Content) -> Result<bool> {
-        let is = |condition: &dto::ETagCondition| condition.as_etag().is_none_or(|etag| etag.weak_cmp(&content.etag()));
+        let is = |tags: &String| Condition::lists(tags, content);
         let is_unchanged = |since: &dto::Timestamp| content.modified() <= *since;
-        if self.matches.as_ref().map(is).or(self.unmodified_since.as_ref().map(is_unchanged)) == Some(false) {
+        if self.tags.matches.as_ref().map(is).or(self.unmodified_since.as_ref().map(is_unchanged)) == Some(false) {
             return Err(error::precondition());
         }
-        Ok(self.none_match.as_ref().map(is).or(self.modified_since.as_ref().map(is_unchanged)) != Some(true))
+        Ok(self.tags.none_match.as_ref().map(is).or(self.modified_since.as_ref().map(is_unchanged)) != Some(true))
     }
 }
 

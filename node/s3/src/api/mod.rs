@@ -10,6 +10,7 @@ mod dispatch;
 mod access;
 mod facts;
 mod reply;
+mod conditions;
 mod get;
 mod put;
 mod copy;
@@ -122,6 +123,10 @@ impl Api {
     }
 
     async fn answer(mut self, body: Body) -> Result<HttpResponse> {
+        // A browser sends the password of a proxy in front of the website with every request.
+        if self.request.has_basic_authorization() && self.website().await?.is_some() {
+            self.request.headers.remove("authorization");
+        }
         let chain = signature::verify(&mut self.request, &self.endpoint.keys, crate::model::now_ms())?;
         if let Some(site) = self.website().await? {
             return Box::pin(self.visit(site)).await;

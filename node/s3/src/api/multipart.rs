@@ -9,7 +9,7 @@ use s3s::{
     dto, s3_error,
 };
 
-use super::{Api, attributes::attributes, list, put};
+use super::{Api, attributes::attributes, list};
 use crate::{
     Result, Row,
     checksum::{self, Algorithm, Checksum, fields},
@@ -129,7 +129,7 @@ async fn complete(api: &Api, mut input: dto::CompleteMultipartUploadInput) -> Re
         "The parts have {} bytes.",
         content.size()
     );
-    let (content, condition) = (client.coding.mask(content), put::condition(input.if_match, input.if_none_match));
+    let (content, condition) = (client.coding.mask(content), api.request.condition()?);
     client.commit(Mutation::Complete { key: input.key, upload, revision, content, condition }).await
 }
 

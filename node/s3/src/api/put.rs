@@ -14,7 +14,7 @@ use crate::{
     checksum::{Algorithm, Checksum, fields},
     client::{Client, OBJECT_BYTES_MAX},
     error::ensure,
-    gateway::{Condition, Mutation},
+    gateway::Mutation,
     lifecycle::Rules,
     model::Content,
 };
@@ -25,10 +25,10 @@ pub(super) async fn put_object(
 ) -> Result<dto::PutObjectOutput> {
     let mut attributes = attributes!(api, input);
     let client = api.encrypt(&mut attributes).await?;
+    let condition = api.request.condition()?;
     let rules = Rules::of(&api.target().bucket)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let content = client.coding.mask(store(api, &client, Checksum::take(fields!(input))?, algorithm).await?);
-    let condition = condition(input.if_match, input.if_none_match);
     let object = client.commit(Mutation::Put { key: input.key, content, attributes, condition }).await?;
     let mut output = dto::PutObjectOutput {
         e_tag: Some(object.content.etag()),
@@ -54,11 +54,6 @@ pub(super) async fn upload_part(
     content.show_checksum(fields!(output));
     client.mutate(Mutation::PutPart { key: input.key, upload, number, content: client.coding.mask(content) }).await?;
     Ok(output)
-}
-
-pub(super) fn condition(matches: Option<dto::ETagCondition>, none_match: Option<dto::ETagCondition>) -> Condition {
-    let value = |condition: dto::ETagCondition| condition.into_etag().map_or_else(|| "*".into(), dto::ETag::into_value);
-    Condition { matches: matches.map(value), none_match: none_match.map(value), ..Condition::default() }
 }
 
 /// Stores the body and checks the client's claims about it. `algorithm` is computed if the client sends no checksum.

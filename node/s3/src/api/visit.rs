@@ -64,6 +64,11 @@ impl Api {
 }
 
 impl Parsed {
+    pub(super) fn has_basic_authorization(&self) -> bool {
+        let scheme = self.header("authorization").and_then(|it| it.split(' ').next());
+        scheme.is_some_and(|it| it.eq_ignore_ascii_case("basic"))
+    }
+
     /// Applies the first routing rule for this key and error.
     fn route(&self, site: &WebsiteConfiguration, error: Option<&str>) -> Option<HttpResponse> {
         site.routing_rules.iter().flatten().find_map(|rule| {

@@ -44,7 +44,16 @@ impl Transaction<'_> {
         {
             return Err(error::precondition());
         }
-        found.iter().try_for_each(|(_, object)| condition.check(object))?;
+        match &found {
+            // The object does not exist, so it has neither a tag nor a size.
+            Some((_, object)) if object.is_marker && version == Version::Current && condition.describes_object() => {
+                return Err(error::precondition());
+            }
+            Some((_, object)) => condition.check(object)?,
+            None if version == Version::Current && condition.matches.is_some() => return Err(error::no_key()),
+            None if condition.describes_object() => return Ok(None),
+            None => {}
+        }
         if version == Version::Current && bucket.versioning.is_some() {
             return self.push(name, &bucket, key, Object { is_marker: true, ..Object::default() }).await.map(Some);
         }
@@ -144,6 +153,16 @@ impl Transaction<'_> {
 }
 
 impl Condition {
+    /// Whether `matches` or `none_match` names this content.
+    pub(crate) fn lists(tags: &str, content: &Content) -> bool {
+        let own = content.etag();
+        tags == "*" || tags.split(',').any(|tag| tag == own.value())
+    }
+
+    fn describes_object(&self) -> bool {
+        self.matches.is_some() || self.size.is_some() || self.modified_ms.is_some()
+    }
+
     fn check_write(&self, current: Option<&Object>) -> Result {
         match current.filter(|object| !object.is_marker) {
             Some(object) => self.check(object),
@@ -153,7 +172,7 @@ impl Condition {
     }
 
     fn check(&self, Object { content, .. }: &Object) -> Result {
-        let is = |etag: &String| etag == "*" || etag == content.etag().value();
+        let is = |tags: &String| Self::lists(tags, content);
         let holds = self.matches.as_ref().is_none_or(is)
             && !self.none_match.as_ref().is_some_and(is)
             && self.size.is_none_or(|size| size == content.size())

@@ -4,6 +4,7 @@ mod access;
 mod answers;
 mod archive;
 mod cold;
+mod conditions;
 mod encryption;
 mod flushing;
 mod history;

@@ -23,6 +23,7 @@ async fn a_website_has_indexes_redirects_and_an_error_page_but_only_public_objec
     assert_eq!(visitor.code("GET /", "").await, "AccessDenied");
     let private = json!({"Effect": "Deny", "Resource": "arn:aws:s3:::bucket/private/*"});
     assert_eq!(world.set_policy(json!([{"Effect": "Allow", "Action": "s3:GetObject"}, private])).await, "OK");
+    let behind_proxy = visitor.with("authorization", "Basic YWRhOnNlY3JldA==");
     for (path, expected) in [
         ("/?location=paris", "200 index.html"),
         ("/docs/", "200 docs/index.html"),
@@ -33,8 +34,13 @@ async fn a_website_has_indexes_redirects_and_an_error_page_but_only_public_objec
         ("/private", "404 error.html"),
         ("/private/", "403 error.html"),
     ] {
-        let page = visitor.send(&format!("GET {path}"), "").await;
-        assert_eq!(format!("{} {}{}", page.0.status().as_str(), page.header("location"), page.text()), expected);
+        for browser in [&visitor, &behind_proxy] {
+            let page = browser.send(&format!("GET {path}"), "").await;
+            assert_eq!(format!("{} {}{}", page.0.status().as_str(), page.header("location"), page.text()), expected);
+        }
+    }
+    for line in ["GET /?list-type=2", "PUT /index.html"] {
+        assert!(behind_proxy.send(line, "").await.0.status().is_client_error(), "{line} is for the API");
     }
     assert_eq!(visitor.with("range", "bytes=0-1").send("GET /gone", "").await.text(), "error.html");
     assert_eq!(owner.ok("GET /", "").await.element("Name"), Some("bucket"));
