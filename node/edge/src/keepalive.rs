@@ -1,6 +1,9 @@
 //! HTTP/1.1 connections to one container's port.
 //!
 //! The request's own task drives its connection, so a response that arrives whole involves no other task.
+//!
+//! A request that is written just as the app closes an idle connection fails, and cannot be sent again, because the app
+//! may have read it. So the pool learns how long the app keeps connections open, and reuses one only well within that.
 
 use std::{
     future::poll_fn,
@@ -22,6 +25,8 @@ use crate::{Body, PARSED_FIELDS_MAX, PeerStream, woken::Woken};
 
 /// Below the keep-alive time-out of common servers, which would otherwise close a connection as it is reused.
 pub(super) const POOLED_MAX: Duration = Duration::from_millis(1_500);
+/// The keep-alive time-out that an app is taken to have at least, until its connections show more or less.
+const ASSUMED_KEEP_ALIVE: Duration = Duration::from_millis(100);
 
 pub(super) type Connect = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> + Send + Sync>;
 
@@ -35,7 +40,36 @@ pub(super) struct Connections {
 struct Idle {
     /// With the time of their last response, oldest first.
     connections: Vec<(Connection, Instant)>,
+    keep_alive: KeepAlive,
     is_swept: bool,
+}
+
+/// What the app's idle connections have shown of its keep-alive time-out. Few servers announce theirs.
+struct KeepAlive {
+    /// The longest pause that a connection has survived.
+    survived: Duration,
+    /// Half of that, because a busy app closes late and a busy node notices late.
+    reusable_for: Duration,
+}
+
+impl Default for KeepAlive {
+    fn default() -> Self {
+        Self::at_least(ASSUMED_KEEP_ALIVE)
+    }
+}
+
+impl KeepAlive {
+    fn at_least(survived: Duration) -> Self {
+        Self { survived, reusable_for: POOLED_MAX.min(survived / 2) }
+    }
+
+    fn observe(&mut self, pause: Duration, is_open: bool) {
+        if is_open && pause > self.survived {
+            *self = Self::at_least(pause);
+        } else if !is_open && pause < self.survived {
+            *self = Self::at_least(Duration::ZERO);
+        }
+    }
 }
 
 struct Connection {
@@ -80,8 +114,12 @@ impl Connections {
                     self.finish(connection);
                     return Ok(response);
                 }
-                // The app closed an idle connection before the request was written.
-                Err(mut error) => request = error.take_message().filter(|_| is_reused).ok_or(Failure::Exchange)?,
+                // The app may have closed it as idle. The request comes back only if none of it was written.
+                Err(mut error) if is_reused => {
+                    self.forget_keep_alive();
+                    request = error.take_message().ok_or(Failure::Exchange)?;
+                }
+                Err(_) => return Err(Failure::Exchange),
             }
         }
     }
@@ -99,12 +137,25 @@ impl Connections {
     }
 
     fn take(&self) -> Option<Connection> {
+        let shared = self.idle.as_ref()?;
         loop {
-            let (mut connection, since) = lock(self.idle.as_ref()?).connections.pop()?;
-            connection.drive(&mut Context::from_waker(Waker::noop()));
-            if connection.is_idle() && since.elapsed() < POOLED_MAX {
+            let mut idle = lock(shared);
+            let (mut connection, since) = idle.connections.pop()?;
+            let reusable_for = idle.keep_alive.reusable_for;
+            drop(idle);
+            let is_open = connection.is_still_open();
+            let pause = since.elapsed();
+            if is_open && pause < reusable_for {
                 return Some(connection);
             }
+            // It is closed even if it could show more, because some servers take one connection at a time.
+            lock(shared).keep_alive.observe(pause, is_open);
+        }
+    }
+
+    fn forget_keep_alive(&self) {
+        if let Some(idle) = &self.idle {
+            lock(idle).keep_alive = KeepAlive::at_least(Duration::ZERO);
         }
     }
 
@@ -134,6 +185,12 @@ impl Connection {
         }
     }
 
+    /// For a connection in the pool, which nothing else drives.
+    fn is_still_open(&mut self) -> bool {
+        self.drive(&mut Context::from_waker(Waker::noop()));
+        self.is_idle()
+    }
+
     fn is_idle(&self) -> bool {
         self.driver.is_some() && self.sender.is_ready()
     }
@@ -155,7 +212,13 @@ async fn sweep(idle: Weak<Mutex<Idle>>) {
         sleep(POOLED_MAX / 2).await;
         let Some(idle) = idle.upgrade() else { return };
         let mut idle = lock(&idle);
-        idle.connections.retain(|(_, since)| since.elapsed() < POOLED_MAX);
+        let Idle { connections, keep_alive, .. } = &mut *idle;
+        connections.retain_mut(|(connection, since)| {
+            let pause = since.elapsed();
+            let is_open = connection.is_still_open();
+            keep_alive.observe(pause, is_open);
+            is_open && pause < POOLED_MAX
+        });
         idle.is_swept = !idle.connections.is_empty();
         if !idle.is_swept {
             return;
@@ -186,6 +249,10 @@ mod tests {
         (Connections::new(connect, is_pooled), accepted)
     }
 
+    fn idle_of(pool: &Connections) -> std::sync::MutexGuard<'_, Idle> {
+        lock(pool.idle.as_ref().unwrap())
+    }
+
     async fn ask(pool: &Connections) -> Result<Incoming, Failure> {
         pool.send(Request::new(Body::default())).await.map(Response::into_body)
     }
@@ -199,6 +266,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_is_reused_after_a_whole_or_a_late_body_and_then_expires() {
         let (pool, mut accepted) = pool(true);
+        // However slowly the test runs.
+        idle_of(&pool).keep_alive = KeepAlive::at_least(POOLED_MAX * 2);
         let (first, app) = tokio::join!(ask(&pool), async { answer(accepted.recv().await.unwrap(), WHOLE).await });
         let (second, mut app) = tokio::join!(ask(&pool), answer(app, &WHOLE[..WHOLE.len() - 1]));
         app.write_all(b"k").await.unwrap();
@@ -208,6 +277,47 @@ mod tests {
         let (third, mut app) = tokio::join!(ask(&pool), answer(app, WHOLE));
         assert!(third.is_ok() && accepted.is_empty());
         assert_eq!(app.read(&mut [0; 1]).await.unwrap(), 0);
+    }
+
+    #[test]
+    fn reuse_stays_within_half_of_the_longest_pause_that_a_connection_survived() {
+        let mut keep_alive = KeepAlive::default();
+        for (pause_ms, is_open, reusable_ms) in [
+            (60, true, 50),
+            (290, true, 145),
+            (200, true, 145),
+            (310, false, 145),
+            (5_000, true, 1_500),
+            (300, false, 0),
+            (40, true, 20),
+        ] {
+            keep_alive.observe(Duration::from_millis(pause_ms), is_open);
+            assert_eq!(keep_alive.reusable_for.as_millis(), reusable_ms, "after {pause_ms} ms");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_may_be_about_to_time_out_gets_no_request() {
+        let (pool, mut accepted) = pool(true);
+        let (_, mut old) = tokio::join!(ask(&pool), async { answer(accepted.recv().await.unwrap(), WHOLE).await });
+        let pause = Duration::from_millis(299);
+        idle_of(&pool).connections[0].1 -= pause;
+        let (second, _new) = tokio::join!(ask(&pool), async {
+            assert_eq!(old.read(&mut [0; 1]).await.unwrap(), 0, "it is closed unused");
+            answer(accepted.recv().await.unwrap(), WHOLE).await
+        });
+        assert!(second.is_ok());
+        assert!(idle_of(&pool).keep_alive.survived >= pause);
+    }
+
+    #[tokio::test]
+    async fn a_request_that_a_reused_connection_loses_is_not_sent_again() {
+        let (pool, mut accepted) = pool(true);
+        idle_of(&pool).keep_alive = KeepAlive::at_least(POOLED_MAX * 2);
+        let (_, app) = tokio::join!(ask(&pool), async { answer(accepted.recv().await.unwrap(), WHOLE).await });
+        let (lost, ()) = tokio::join!(ask(&pool), async { drop(answer(app, b"").await) });
+        assert!(matches!(lost, Err(Failure::Exchange)) && accepted.is_empty());
+        assert_eq!(idle_of(&pool).keep_alive.reusable_for, Duration::ZERO);
     }
 
     #[tokio::test]
