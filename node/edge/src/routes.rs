@@ -7,8 +7,14 @@ use bocage_protocol::{
     network::Route,
     refusal::{Code, Refusal},
 };
-use http::{HeaderValue, Request, Uri};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use percent_encoding::percent_decode_str;
+
+use crate::Body;
+
+/// On a request for a stripped prefix itself: the same target with a final slash.
+#[derive(Clone)]
+struct WithSlash(HeaderValue);
 
 /// Returns the most specific route that matches, and gives the request the path that its service should see.
 pub fn apply<'a, B>(routes: &'a [Route], zone: &str, request: &mut Request<B>) -> Result<Option<&'a Route>, Refusal> {
@@ -32,6 +38,11 @@ pub fn apply<'a, B>(routes: &'a [Route], zone: &str, request: &mut Request<B>) -
     let mut target = route.path.clone();
     if route.strip_prefix {
         request.headers_mut().insert("x-forwarded-prefix", HeaderValue::from_str(&target).map_err(|_| invalid())?);
+        if rest.is_empty() {
+            let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+            let location = HeaderValue::try_from(format!("{target}/{query}")).map_err(|_| invalid())?;
+            request.extensions_mut().insert(WithSlash(location));
+        }
         target = if rest.is_empty() { "/" } else { "" }.into();
     }
     target.extend(rest.iter().flat_map(|it| ["/", it]).chain(uri.query().into_iter().flat_map(|it| ["?", it])));
@@ -39,6 +50,27 @@ pub fn apply<'a, B>(routes: &'a [Route], zone: &str, request: &mut Request<B>) -
     parts.path_and_query = Some(target.try_into().map_err(|_| invalid())?);
     *request.uri_mut() = Uri::from_parts(parts).map_err(|_| invalid())?;
     Ok(Some(route))
+}
+
+/// After [`apply`]: sends a reader from a stripped prefix such as `/docs` to `/docs/`, where relative links work. The
+/// service cannot do that, because it sees `/` for both.
+#[doc(hidden)]
+#[inline]
+pub fn redirect<B>(route: &Route, request: &Request<B>) -> Option<Response<Body>> {
+    if !route.strip_prefix {
+        return None;
+    }
+    let WithSlash(location) = request.extensions().get()?;
+    // WebSocket clients follow no redirects, and other methods' responses are not pages.
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    if !is_read || request.headers().contains_key(header::SEC_WEBSOCKET_VERSION) {
+        return None;
+    }
+    let mut response = Response::new(Body::default());
+    // Browsers would remember a permanent one after the route has changed.
+    *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
+    response.headers_mut().insert(header::LOCATION, location.clone());
+    Some(response)
 }
 
 /// RFC 3986, 5.2.4. Empty segments and escapes are kept, because they matter to some apps.
@@ -110,6 +142,30 @@ mod tests {
             });
             assert_eq!(seen, expected, "{url}");
             assert_eq!(request.headers().contains_key("x-forwarded-prefix"), expected.starts_with('2'));
+        }
+    }
+
+    #[test]
+    fn a_read_of_a_stripped_prefix_is_redirected_to_its_final_slash() {
+        let text = "app = 'a'\ncontainer.image = 'a'\nroutes = [
+            { path = '/docs', to = 1, strip_prefix = true }, { path = '/api', to = 2 }]";
+        let routes = Network::of(&Manifest::parse(text).unwrap().env).routes;
+        let get = |path| Request::get(format!("http://a.t.zone{path}"));
+        for (request, expected) in [
+            (get("/docs"), Some("/docs/")),
+            (get("/docs?a=/b").method("HEAD"), Some("/docs/?a=/b")),
+            (get("//%64ocs"), Some("/docs/")),
+            (get("/docs/"), None),
+            (get("/docs/page"), None),
+            (get("/api"), None),
+            (get("/docs").method("POST"), None),
+            (get("/docs").header("sec-websocket-version", "13"), None),
+        ] {
+            let mut request = request.body(()).unwrap();
+            let shown = format!("{request:?}");
+            let route = apply(&routes, "zone", &mut request).unwrap().unwrap();
+            let response = redirect(route, &request);
+            assert_eq!(response.as_ref().map(|it| it.headers()["location"].to_str().unwrap()), expected, "{shown}");
         }
     }
 }

@@ -88,7 +88,10 @@ impl Front {
         upstream.share_limits(&self.limits);
         let (exchange, mut request) = Exchange::begin(host.meters.of(instance.cell), request, began).await;
         routes::apply(&routes, zone, &mut request).map_err(|refusal| RunError::Malformed(refusal.detail))?;
-        let result = upstream.serving(request).await;
+        let result = match routes::redirect(route, &request) {
+            Some(response) => Ok(response),
+            None => upstream.serving(request).await,
+        };
         instances.traffic.observe(instance.cell, began, &result);
         exchange.end(result).await
     }

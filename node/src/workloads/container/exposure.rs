@@ -90,6 +90,9 @@ impl Exposure {
 
     pub(super) fn serve(&self, mut request: Request<Body>) -> Served<'_> {
         let refusal = match routes::apply(&self.routes, &self.zone, &mut request) {
+            Ok(Some(route)) if let Some(response) = routes::redirect(route, &request) => {
+                return Box::pin(async move { Ok(response) });
+            }
             Ok(route) => match route.map(target_of).as_ref().or(self.ingress.as_ref()) {
                 Some(target) => return self.counters[target].counting(self.upstreams[target].serving(request)),
                 None if self.routes.is_empty() => Refusal::definite(Code::NotFound, "this app has no public port"),
