@@ -6,7 +6,7 @@ use bocage_site::{AcceptEncoding, Encoding};
 use bytes::Bytes;
 use flate2::write::GzEncoder;
 use futures::{FutureExt as _, stream};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -32,7 +32,10 @@ pub(super) struct Compressor(Arc<Semaphore>);
 
 /// What a request allows.
 pub(super) struct Accepted {
+    /// This response may be compressed.
     gzip: bool,
+    /// The client can use a compressed copy that it or a cache already has.
+    decodes_gzip: bool,
     has_authorization: bool,
     cached: Option<HeaderValue>,
 }
@@ -59,7 +62,8 @@ impl Accepted {
                 || (headers.contains_key(header::COOKIE) && is_foreign())
         };
         Self {
-            gzip: weight > 0.0 && weight >= accept.weight(None) && !wants_exact(),
+            gzip: weight > 0.0 && weight >= accept.weight(None) && !wants_exact() && !crossed_http_1_0(request),
+            decodes_gzip: weight > 0.0,
             has_authorization: headers.contains_key(header::AUTHORIZATION),
             cached: headers.get(header::IF_NONE_MATCH).cloned(),
         }
@@ -70,6 +74,13 @@ impl Accepted {
     }
 }
 
+/// HTTP/1.0 has no chunks, so a body of unknown length that breaks off looks complete. Behind the client's edge, only
+/// `Via` (RFC 9110, 7.6.3) shows such a hop.
+fn crossed_http_1_0<B>(request: &Request<B>) -> bool {
+    let is_old = |hop: &str| matches!(hop.split_ascii_whitespace().next(), Some("1.0" | "HTTP/1.0"));
+    request.version() == Version::HTTP_10 || items(request.headers(), header::VIA).any(is_old)
+}
+
 impl Compressor {
     pub(super) fn new() -> Self {
         Self(Arc::new(Semaphore::new(ENCODERS_MAX)))
@@ -77,19 +88,19 @@ impl Compressor {
 
     pub(super) fn apply(&self, accepted: &Accepted, mut response: Response<Body>) -> Response<Body> {
         let (status, headers) = (response.status(), response.headers_mut());
-        let weakened = weakened(headers);
         if status == StatusCode::NOT_MODIFIED {
-            let tag = weakened.filter(|tag| accepted.has_cached(tag));
-            // These replace the cached response's headers.
-            if tag.is_some() || headers.contains_key(header::VARY) {
+            revalidate(accepted, headers);
+            return response;
+        }
+        if status == StatusCode::PARTIAL_CONTENT {
+            // A cache may join the parts to the whole response, or update that with these headers (RFC 9110, 15.3.7).
+            if whole_may_be_compressed(headers) {
                 vary(headers);
-            }
-            if let Some(tag) = tag {
-                headers.insert(header::ETAG, tag);
             }
             return response;
         }
         let Some(content) = content(headers).filter(|_| may_transform(status, headers)) else { return response };
+        let weakened = weakened(headers);
         // API and WebDAV clients send a strong tag back in `If-Match`, where a weak one always fails.
         if weakened.is_some() && (content == Content::Data || accepted.has_authorization) {
             return response;
@@ -104,6 +115,26 @@ impl Compressor {
         headers.remove(header::ACCEPT_RANGES);
         response.map(|source| Encoder::body(source, permit))
     }
+}
+
+/// A 304 selects a cached response by its tag, and replaces that response's headers (RFC 9111, 4.3.4).
+fn revalidate(accepted: &Accepted, headers: &mut HeaderMap) {
+    if whole_may_be_compressed(headers) {
+        vary(headers);
+    }
+    // A shared cache offers the tags of all its copies, even on behalf of a client that cannot decode them.
+    if let Some(tag) = weakened(headers).filter(|tag| accepted.decodes_gzip && accepted.has_cached(tag)) {
+        headers.insert(header::ETAG, tag);
+        headers.remove(header::CONTENT_LENGTH);
+        headers.remove(header::ACCEPT_RANGES);
+    }
+}
+
+/// For a 206 or 304, which need not name the content's type. A needless `Vary` costs a cache only another copy.
+fn whole_may_be_compressed(headers: &HeaderMap) -> bool {
+    let is_unnamed =
+        items(headers, header::CONTENT_TYPE).next().is_none_or(|it| it.starts_with("multipart/byteranges"));
+    (is_unnamed || content(headers).is_some()) && !is_opted_out(headers)
 }
 
 fn content(headers: &HeaderMap) -> Option<Content> {
@@ -122,10 +153,15 @@ fn may_transform(status: StatusCode, headers: &HeaderMap) -> bool {
     !matches!(status.as_u16(), ..200 | 204..=206)
         && !items(headers, header::CONTENT_LENGTH).flat_map(str::parse::<u64>).any(|length| length < BODY_BYTES_MIN)
         && !headers.keys().any(|name| EXACT.contains(&name.as_str()))
-        && !lists(headers, header::CACHE_CONTROL, "no-transform")
-        && !lists(headers, BUFFERING, "no")
+        && !items(headers, header::TRAILER).any(|name| EXACT.iter().any(|it| name.eq_ignore_ascii_case(it)))
+        && !is_opted_out(headers)
+}
+
+fn is_opted_out(headers: &HeaderMap) -> bool {
+    lists(headers, header::CACHE_CONTROL, "no-transform")
+        || lists(headers, BUFFERING, "no")
         // A download keeps its progress bar, and can be resumed.
-        && !items(headers, header::CONTENT_DISPOSITION).any(|it| it.starts_with("attachment"))
+        || items(headers, header::CONTENT_DISPOSITION).any(|it| it.starts_with("attachment"))
 }
 
 /// `None` unless the response has a strong tag.
@@ -134,9 +170,15 @@ fn weakened(headers: &HeaderMap) -> Option<HeaderValue> {
     [b"W/", tag].concat().try_into().ok()
 }
 
+/// Leaves one line, because some caches read only the last, and would no longer tell the app's own variants apart.
 fn vary(headers: &mut HeaderMap) {
-    if !lists(headers, header::VARY, "accept-encoding") && !lists(headers, header::VARY, "*") {
-        headers.append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+    const NAME: &str = "Accept-Encoding";
+    if !headers.contains_key(header::VARY) {
+        headers.insert(header::VARY, HeaderValue::from_static(NAME));
+    } else if !lists(headers, header::VARY, NAME) && !lists(headers, header::VARY, "*") {
+        let lines = headers.get_all(header::VARY).iter().map(HeaderValue::as_bytes);
+        let joined = lines.chain([NAME.as_bytes()]).collect::<Vec<_>>().join(&b", "[..]);
+        headers.insert(header::VARY, joined.try_into().expect("its parts are valid in a header"));
     }
 }
 

@@ -48,9 +48,27 @@ fn only_responses_that_may_change_are_compressed() {
         ("sec-fetch-site: cross-site|cookie: a=b", 200, "", "Accept-Encoding"),
         ("sec-fetch-site: same-origin|cookie: a=b", 200, "", "gzip Accept-Encoding"),
         ("if-none-match: W/\"a\"", 304, "etag: \"a\"", "Accept-Encoding W/\"a\""),
-        ("if-none-match: \"a\"", 304, "etag: \"a\"", "\"a\""),
+        ("if-none-match: \"a\"", 304, "etag: \"a\"", "Accept-Encoding \"a\""),
+        (
+            "if-none-match: W/\"a\"",
+            304,
+            "etag: \"a\"|content-length: 9|accept-ranges: bytes",
+            "Accept-Encoding W/\"a\"",
+        ),
+        ("if-none-match: W/\"a\", \"a\"|accept-encoding: identity", 304, "etag: \"a\"", "Accept-Encoding \"a\""),
+        ("", 304, "vary: Cookie", "Cookie Accept-Encoding"),
+        ("", 304, "content-type: image/png", ""),
+        ("", 304, "cache-control: no-transform", ""),
         ("", 204, "", ""),
-        ("", 206, "", ""),
+        ("", 205, "", ""),
+        ("", 206, "content-range: bytes 0-9/5000|content-length: 10|etag: \"a\"", "Accept-Encoding \"a\" 10"),
+        ("", 206, "content-type: multipart/byteranges; boundary=a", "Accept-Encoding"),
+        ("", 206, "content-type: video/mp4", ""),
+        ("", 416, "content-range: bytes */5000", ""),
+        ("via: 1.1 a, 1.0 b", 200, "content-length: 5000", "Accept-Encoding 5000"),
+        ("via: HTTP/1.0 a", 200, "", "Accept-Encoding"),
+        ("via: 1.1 a (proxy/1.0)", 200, "", "gzip Accept-Encoding"),
+        ("", 200, "trailer: Content-Digest", ""),
         ("", 200, "content-length: 100", "100"),
         ("", 200, "content-encoding: br", "br"),
         ("", 200, "cache-control: private, No-Transform", ""),
@@ -64,6 +82,21 @@ fn only_responses_that_may_change_are_compressed() {
     }
     let head = Compressor::new().apply(&accepted(Method::HEAD, ""), page(200, "content-length: 5000", full("")));
     assert_eq!(summary(&head), "Accept-Encoding 5000");
+}
+
+#[test]
+fn an_http_1_0_client_gets_the_length_that_shows_a_cut() {
+    let request = Request::builder().version(Version::HTTP_10).header("accept-encoding", "gzip").body(()).unwrap();
+    let sent = Compressor::new().apply(&Accepted::of(&request), page(200, "content-length: 5000", full("")));
+    assert_eq!(summary(&sent), "Accept-Encoding 5000");
+}
+
+#[test]
+fn vary_stays_on_one_line() {
+    let mut response = page(200, "vary: Cookie", full(""));
+    response.headers_mut().append("vary", HeaderValue::from_static("Origin"));
+    let sent = Compressor::new().apply(&accepted(Method::GET, ""), response);
+    assert_eq!(Vec::from_iter(sent.headers().get_all("vary")), ["Cookie, Origin, Accept-Encoding"]);
 }
 
 #[tokio::test]
