@@ -4,6 +4,7 @@
 pub mod cell;
 pub mod caller;
 pub mod text;
+mod paste;
 pub mod quantity;
 pub mod network;
 pub mod manifest;
@@ -17,6 +18,11 @@ pub mod internal {
         successor::{InstanceBudget, Promise, Successor},
         waits::{Wait, Waits, Wanted},
     };
+
+    /// Damage to a file that was copied from a web page.
+    pub mod paste {
+        pub use crate::paste::*;
+    }
 
     /// Voters that are absent for a reboot.
     pub mod pause {

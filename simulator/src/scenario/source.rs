@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use bocage_protocol::internal::paste;
 use toml::{
     Spanned,
     de::{DeString, DeTable, DeValue},
@@ -91,7 +92,11 @@ impl Source {
 
     /// What one file says, by itself.
     fn tables_of(&self, number: usize) -> Result<Spanned<DeTable<'_>>, ScenarioError> {
-        DeTable::parse(&self.files[number].padded).map_err(|error| self.malformed(&error))
+        let text = &self.files[number].padded;
+        DeTable::parse(text).map_err(|error| match error.span().and_then(|span| paste::damage(text, span.start)) {
+            Some(damage) => self.mistake(damage.span, damage.message.into(), Some(damage.help.into())),
+            None => self.malformed(&error),
+        })
     }
 
     /// The files that one includes, with where it says so.
@@ -240,4 +245,17 @@ fn lay_over<'a>(under: &mut DeTable<'a>, over: DeTable<'a>) {
 pub(crate) fn put<'a>(table: &mut DeTable<'a>, key: Spanned<DeString<'a>>, value: Spanned<DeValue<'a>>) {
     table.remove(key.get_ref().as_ref());
     table.insert(key, value);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_names_the_damage_from_pasting() {
+        for (text, cause) in [("```toml\nseed = 1\n```", "Markdown fence"), ("seed\u{a0}= 1", "no-break space")] {
+            let error = Source::of_text(text).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
 }

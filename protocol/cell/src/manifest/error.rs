@@ -1,6 +1,8 @@
 //! What is wrong with a manifest, where, and what to write instead: shown to the person who wrote it.
 use std::{fmt, ops::Range};
 
+use crate::paste;
+
 /// A manifest that cannot be used. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManifestError {
@@ -44,6 +46,9 @@ impl ManifestError {
     /// What the TOML reader found, in our words.
     pub(super) fn from_toml(text: &str, error: &toml::de::Error) -> Self {
         let span = error.span();
+        if let Some(damage) = span.as_ref().and_then(|span| paste::damage(text, span.start)) {
+            return Self::at(text, damage.span, damage.message, Some(damage.help.into()));
+        }
         let message = error.message();
         let ticked: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
         let (message, help) =

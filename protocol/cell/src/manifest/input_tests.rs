@@ -37,6 +37,24 @@ fn env_values_stay_as_typed() {
 }
 
 #[test]
+fn an_error_names_the_damage_from_pasting() {
+    for (body, expected) in [
+        ("```", "line 3, column 1: this line is a Markdown fence"),
+        ("[env]\r\nA\u{a0}=\u{a0}'b'", "line 4, column 2: this line has a no-break space"),
+        ("\u{a0}\u{a0}scale.min = 1\n\u{a0}scale.max = 1", "line 3, column 1: this line has a no-break space"),
+        ("scale.min = 1\u{202f}", "line 3, column 14: this line has a no-break space"),
+        ("\u{a0}", "line 3, column 1: this line has a no-break space"),
+        ("scale.mim = 1 # a\u{a0}b", "unknown key"),
+        ("env.A = 'a\u{a0}b", "string"),
+    ] {
+        let error = parse(body).unwrap_err().to_string();
+        assert!(error.contains(expected), "{body:?}: {error}");
+    }
+    let fenced = Manifest::parse("```toml\napp = 'a'\nsite.path = '.'\n```\n").unwrap_err();
+    assert_eq!((fenced.line, fenced.message.as_str()), (1, "this line is a Markdown fence"));
+}
+
+#[test]
 fn doubtful_values_get_one_warning() {
     for (body, expected) in [
         ("place.home = ['xx']", "unknown jurisdiction XX"),
