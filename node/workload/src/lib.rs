@@ -6,6 +6,7 @@
 
 mod changes;
 mod check;
+mod entrypoint;
 mod image;
 mod names;
 mod options;
@@ -25,7 +26,12 @@ pub use values::Value;
 /// For Bocage's own crates. It may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::changes::{Change, Changes, Facts, Observed, Version};
+    pub use crate::{
+        changes::{Change, Changes, Facts, Observed, Version},
+        entrypoint::{
+            BUILDPACK_LAUNCHER, as_script, exec_arguments, portable_command, release_arguments, written_command,
+        },
+    };
 }
 
 /// The description's path in a release's tree.
@@ -81,7 +87,7 @@ pub struct Ingress {
 #[serde(deny_unknown_fields)]
 pub struct ReleaseCommand {
     pub service: String,
-    /// Replaces the service's command, not its entrypoint.
+    /// Replaces the service's command. A shell or a buildpack's process as the entrypoint does not swallow it.
     pub command: Vec<String>,
 }
 

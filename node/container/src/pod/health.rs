@@ -7,7 +7,7 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bocage_workload::{App, Condition, Healthcheck, Probe, Service};
+use bocage_workload::{App, Condition, Healthcheck, Probe, Service, internal::exec_arguments};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::time::{Instant, sleep};
@@ -240,7 +240,7 @@ impl Supervisor<'_> {
 
     /// The time limit starts with the command, so that a busy node does not fail a healthy app.
     async fn probe_command(&self, command: &[String], limit: Duration) -> Option<Result<(), String>> {
-        let exec = Exec { command: command.into(), ..Exec::default() };
+        let exec = Exec { command: exec_arguments(self.service, command), ..Exec::default() };
         let (process, pipes) = match self.sandbox.holder.run(self.index, Some(exec)).await {
             Ok(started) => started,
             Err(error) => return Some(Err(error.message)),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bocage_workload::internal::{Change, Changes};
+use bocage_workload::internal::{Change, Changes, release_arguments};
 
 use super::{Pod, Sandbox};
 use crate::holder::{Container, Plan};
@@ -14,7 +14,7 @@ pub(super) fn arrange(pod: &Pod, plan: &mut Plan, old: Option<(&Sandbox, &Change
     let services = app.services.iter().enumerate().map(|(index, service)| (index, service.arguments(None)));
     let release = app.release_command.as_ref().filter(|_| plan.launch.run_release_command).and_then(|release| {
         let index = plan.index_of(&release.service)?;
-        Some((index, app.services[index].arguments(Some(&release.command))))
+        Some((index, release_arguments(&app.services[index], &release.command)))
     });
     let container = |(service, arguments)| {
         let number = pod.base.next_number();

@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use bocage_workload::internal::exec_arguments;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{Winsize, tcsetwinsize};
 use tokio::io::{AsyncWriteExt, Interest, Ready};
@@ -54,6 +55,7 @@ impl<'a> Session<'a> {
         if !sandbox.plan.is_rescue && !matches!(state, ServiceState::Starting | ServiceState::Running) {
             return Err(Error::app(format!("service {name:?} is not running ({state})\nSee `bocage logs` for why.")));
         }
+        let exec = Exec { command: exec_arguments(&app.services[service], &exec.command), ..exec };
         let terminal = exec.tty.is_some();
         let (process, stdin, outputs): (_, _, Vec<Output>) = if terminal {
             let (process, master) = sandbox.holder.run_in_terminal(service, exec).await?;
