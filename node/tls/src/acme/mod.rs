@@ -60,7 +60,7 @@ pub struct Order<'a> {
     pub names: &'a [String],
     /// The certificate that it renews, for which a CA with ARI may waive its limits.
     pub replaces: Option<&'a Identity>,
-    /// Deactivate the authorisations afterwards, so that an account that serves many apps retains no power over them.
+    /// Deactivate the valid authorisations afterwards, so that an account for many apps retains no power over them.
     pub deactivates: bool,
 }
 

@@ -128,14 +128,20 @@ async fn failed_validation(account: &Account, url: &str) -> Option<AcmeError> {
     found
 }
 
-/// Gives up the order's authorisations, with which the account could get certificates for weeks without a challenge.
+/// Gives up the order's valid authorisations, with which the account could get certificates for weeks without a
+/// challenge. A pending one gives no such power, and Let's Encrypt counts its deactivation as a failed validation.
 pub(super) async fn deactivate(order: &mut Order) {
     // Polling has dropped the cached ones.
     let _ = retrying!(fetch_authorizations(order), POLL_OUTAGES_MAX);
     let mut authorizations = order.authorizations();
     while let Some(Ok(mut authorization)) = authorizations.next().await {
-        // The CA refuses this for one that has failed.
-        let _ = retrying!(authorization.deactivate(), POLL_OUTAGES_MAX);
+        // An order that failed before it was polled has cached their states from before the validation.
+        if authorization.status == AuthorizationStatus::Pending {
+            let _ = retrying!(authorization.refresh(), POLL_OUTAGES_MAX);
+        }
+        if authorization.status == AuthorizationStatus::Valid {
+            let _ = retrying!(authorization.deactivate(), POLL_OUTAGES_MAX);
+        }
     }
 }
 

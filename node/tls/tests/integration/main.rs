@@ -4,6 +4,7 @@ mod files;
 mod handshake;
 mod pebble;
 mod outages;
+mod deactivation;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
