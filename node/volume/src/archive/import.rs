@@ -16,6 +16,10 @@ use crate::{
 };
 
 const WRITE_BYTES: u64 = 128 << 10;
+/// The highest user or group id in a container. Even its root cannot read, change or delete a file of a higher one.
+const OWNER_MAX: u32 = 65_535;
+/// Replaces a higher id, as in an image's layers. Rejecting one would make a backup that has it useless.
+const NOBODY: u32 = 65_534;
 
 /// `root` supplies the owner of the root, and of other directories that the archive does not list.
 pub(crate) fn import(fs: Fs, root: &Inode, input: impl Read) -> Result<()> {
@@ -163,8 +167,9 @@ fn read_inode(Member { header, records, path, target, .. }: &Member) -> io::Resu
         _ => return reject("its type is not supported\nCreate a full, single-volume archive."),
     };
     // Some programs leave the owner blank.
-    let id = |key, id: io::Result<u64>| {
-        u32::try_from(records.number(key)?.unwrap_or(id.unwrap_or(0))).or_else(|_| reject("its owner is out of range"))
+    let id = |key, in_header: io::Result<u64>| {
+        let id = records.number(key)?.unwrap_or(in_header.unwrap_or(0));
+        io::Result::Ok(u32::try_from(id).ok().filter(|id| *id <= OWNER_MAX).unwrap_or(NOBODY))
     };
     let mut inode = Inode::new(kind, header.mode()?, id("uid", header.uid())?, id("gid", header.gid())?);
     inode.modified = Time(header.mtime()?.cast_signed().saturating_mul(Time::SECOND));

@@ -55,7 +55,7 @@ fn archives_of_gnu_tar_go_in_and_come_out() {
         mkdir -p "a b/$long" empty; seq 70000 > "a b/$long/é"; ln "a b/$long/é" hard; : > none; mkfifo fifo
         ln -s /etc//./passwd absolute; ln -s "../$long" far
         for i in $(seq 30); do echo $i | dd of=sparse bs=20k seek=$i status=none; done; truncate -s 1M sparse hole
-        chown -R 999:3000000 .; chmod 2750 .; chown 0:0 none; touch -d 2001-02-03 "a b" hard"#,
+        chown -R 999:65535 .; chmod 2750 .; chown 0:0 none; touch -d 2001-02-03 "a b" hard"#,
     );
     let describe = |path: &std::path::Path| listing(path) + &shell(path, "stat -c %Y 'a b' hard");
     let expected = describe(&work.join("tree"));
@@ -72,6 +72,23 @@ fn archives_of_gnu_tar_go_in_and_come_out() {
         fs::write(work.join("out.tar"), archive).unwrap();
         shell(work, "rm -rf out; mkdir out; tar -C out -xf out.tar");
         assert_eq!(describe(&work.join("out")), expected, "{options}");
+    }
+}
+
+#[test]
+fn an_owner_that_no_container_has_becomes_nobody() {
+    let cluster = Cluster::new(1, MIB);
+    let work = cluster.directory.path();
+    shell(
+        work,
+        "mkdir -p tree/d; touch tree/d/f; chown 100999:33 tree; chown 65536:65535 tree/d; chown 7:3000000 tree/d/f",
+    );
+    for format in ["gnu", "posix"] {
+        shell(work, &format!("tar --format={format} -C tree -cf in.tar ."));
+        cluster.run(cluster.client(0).import(GROUP, "data", &fs::read(work.join("in.tar")).unwrap()[..])).unwrap();
+        fs::write(work.join("out.tar"), cluster.export(0, None)).unwrap();
+        let owners = shell(work, "tar --numeric-owner -tvf out.tar | cut -d' ' -f2 | xargs");
+        assert_eq!(owners.trim(), "65534/33 65534/65535 7/65534", "{format}");
     }
 }
 
