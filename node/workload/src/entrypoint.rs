@@ -49,7 +49,9 @@ pub fn release_arguments(service: &Service, command: &[String]) -> Vec<String> {
 #[must_use]
 pub fn exec_arguments(service: &Service, command: &[String]) -> Vec<String> {
     // The launcher removes the variables that it needs itself, so it cannot run inside another.
-    let calls_launcher = command.iter().flat_map(|word| word.split_whitespace()).any(is_buildpack_program);
+    let scripts = script_position(command).and_then(|position| command.get(position));
+    let mut programs = command.iter().take(1).chain(scripts).flat_map(|word| word.split_whitespace());
+    let calls_launcher = programs.any(is_buildpack_program);
     if command.is_empty() || calls_launcher || !is_buildpack_image(service) {
         return command.to_vec();
     }
@@ -173,6 +175,8 @@ mod tests {
             ("/cnb/process/web", "node|-v", "/cnb/lifecycle/launcher|--|node|-v"),
             ("/cnb/process/web", "/cnb/process/worker", "/cnb/process/worker"),
             ("/cnb/process/web", "sh|-c|launcher node -v", "sh|-c|launcher node -v"),
+            ("/cnb/process/web", "sh|-c|/cnb/process/worker", "sh|-c|/cnb/process/worker"),
+            ("/cnb/process/web", "node|launcher", "/cnb/lifecycle/launcher|--|node|launcher"),
             ("/cnb/process/web", "", ""),
         ] {
             assert_eq!(exec_arguments(&service(entrypoint), &words(command)), words(expected));
