@@ -33,6 +33,22 @@ pub use reference::{Reference, Selector, architecture};
 pub use scan::scan_layer;
 pub use source::source_builder;
 
+/// For Bocage's own crates. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    use super::{BTreeMap, Build, Error, Options, Resolved, Source};
+
+    /// As [`super::resolve`]. A [source builder](super::source_builder) also finds these files, by name, at the top of
+    /// its copy of the directory.
+    pub async fn build_with_files(
+        build: Build,
+        files: &BTreeMap<String, String>,
+        options: &Options,
+    ) -> Result<Resolved, Error> {
+        super::resolve_with(&Source::Build(build), files, options, &super::process_environment()).await
+    }
+}
+
 /// Where an image comes from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
@@ -83,15 +99,27 @@ pub struct Resolved {
 
 /// Pulls, reads or builds an image.
 pub async fn resolve(source: &Source, options: &Options) -> Result<Resolved, Error> {
-    let environment = std::env::vars_os()
+    resolve_in(source, options, &process_environment()).await
+}
+
+fn process_environment() -> BTreeMap<String, String> {
+    std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
-    resolve_in(source, options, &environment).await
+        .collect()
 }
 
 /// As [`resolve`], with these variables in place of the process's for settings, credential files and builders.
 pub async fn resolve_in(
     source: &Source,
+    options: &Options,
+    environment: &BTreeMap<String, String>,
+) -> Result<Resolved, Error> {
+    resolve_with(source, &BTreeMap::new(), options, environment).await
+}
+
+async fn resolve_with(
+    source: &Source,
+    files: &BTreeMap<String, String>,
     options: &Options,
     environment: &BTreeMap<String, String>,
 ) -> Result<Resolved, Error> {
@@ -105,7 +133,7 @@ pub async fn resolve_in(
         Source::Build(build) => {
             let context = std::fs::canonicalize(&build.context).unwrap_or_else(|_| build.context.clone());
             let name = format!("build:{}", context.file_name().unwrap_or_default().display());
-            (name, Box::pin(tool::build(build, &job)).await.map(Store::Local))
+            (name, Box::pin(tool::build(build, files, &job)).await.map(Store::Local))
         }
     };
     let resolved = Box::pin(async { store?.resolve(&name, &job).await }).await;

@@ -4,6 +4,7 @@
 //! for byte.
 
 use std::{
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     process::Stdio,
@@ -22,7 +23,8 @@ pub(crate) struct Tool<'a> {
     job: &'a Job<'a>,
 }
 
-pub(crate) async fn build(build: &Build, job: &Job<'_>) -> Result<Local, Error> {
+/// `files` are for a source builder.
+pub(crate) async fn build(build: &Build, files: &BTreeMap<String, String>, job: &Job<'_>) -> Result<Local, Error> {
     let context = build.context.canonicalize().map_err(Error::io(&build.context))?;
     // One tag per build keeps its cache from being pruned, and tags from piling up.
     let tag = |recipe: &Path| {
@@ -35,7 +37,7 @@ pub(crate) async fn build(build: &Build, job: &Job<'_>) -> Result<Local, Error> 
         && build.target.is_none()
         && let Some(program) = source::source_builder(job.environment)
     {
-        return source::build(program, build, &tag(program.as_ref()), job).await;
+        return source::build(program, build, files, &tag(program.as_ref()), job).await;
     }
     let dockerfile = dockerfile?;
     let programs = job.variable("BOCAGE_BUILDER").map_or_else(|| vec!["docker", "podman", "buildah"], |it| vec![it]);
@@ -109,7 +111,7 @@ impl<'a> Tool<'a> {
         tokio::time::timeout(PROBE_TIMEOUT, run(self.command(arguments))).await.map_err(|_| "timed out")?
     }
 
-    fn is(&self, name: &str) -> bool {
+    pub(crate) fn is(&self, name: &str) -> bool {
         self.program.rsplit('/').next().is_some_and(|file| file.contains(name))
     }
 

@@ -55,6 +55,11 @@ pub fn copy_link(from: &Path, to: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(fs::read_link(from)?, to)
 }
 
+/// Creates a symbolic link at `link` to the file `target`.
+pub fn link_file(target: &Path, link: &Path) -> io::Result<()> {
+    std::os::unix::fs::symlink(target, link)
+}
+
 /// `None` if the file system does not report its size.
 #[must_use]
 pub fn free_bytes(path: &Path) -> Option<u64> {

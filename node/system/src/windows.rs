@@ -76,6 +76,10 @@ pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize>
     file.seek_read(buffer, offset)
 }
 
+pub fn link_file(target: &Path, link: &Path) -> io::Result<()> {
+    symlink_file(target, link)
+}
+
 pub fn copy_link(from: &Path, to: &Path) -> io::Result<()> {
     let target = fs::read_link(from)?;
     if from.symlink_metadata()?.file_type().is_symlink_dir() {

@@ -1,3 +1,5 @@
+use std::{fs, path::Path};
+
 use bocage_image::{Build, Event, Source};
 use bocage_workload::Probe;
 
@@ -48,6 +50,29 @@ fn a_rebuild_changes_only_the_changed_layer() {
     home.set("BOCAGE_BUILDER", "docker");
     fails(home.resolve(source()), "no-builder", "docker: ");
     fails(home.pull("docker-daemon:shop"), "no-builder", "Install or start docker");
+}
+
+/// The mock railpack ends as the real one does, with `docker load`.
+#[test]
+fn the_builders_work_with_only_podman_or_say_what_is_missing() {
+    let mut home = Home::with_image();
+    home.write("bin/railpack", "#!/bin/sh\ndocker load <~/image.tar");
+    home.write("bin/podman", "#!/bin/sh\ncase $1 in load) /bin/cat >~/stored;; save) /bin/cat ~/stored;; esac");
+    home.write("bin/pack", "#!/bin/sh\necho $* >~/call");
+    home.write("app/index.js", "");
+    home.sh("chmod +x bin/*; skopeo copy -q oci:shop:v1 docker-archive:image.tar");
+    home.set("PATH", home.path("bin").to_str().unwrap());
+    home.set("BUILDKIT_HOST", "mock");
+    let build = Source::Build(Build { context: home.path("app"), ..Build::default() });
+    assert_eq!(home.resolve(build.clone()).unwrap().image.layers.len(), 2);
+
+    home.set("BUILDKIT_HOST", "");
+    home.resolve(build.clone()).unwrap();
+    assert!(fs::read_to_string(home.path("call")).unwrap().contains(" --docker-host=inherit "));
+    home.set("DOCKER_HOST", "");
+    if !Path::new("/var/run/docker.sock").exists() {
+        fails(home.resolve(build), "no-builder", "podman system service");
+    }
 }
 
 /// The builders and the engine are mocks, because the real ones need a registry.
