@@ -11,7 +11,7 @@ use bocage_protocol::{
     network::{NETWORK_VARIABLE, Network, Route},
     placement::Policy,
 };
-use bocage_workload::{MountSource, Service};
+use bocage_workload::{MountSource, Service, internal::written_command};
 use serde::Serialize;
 
 use crate::say;
@@ -156,7 +156,9 @@ impl Settings {
         all.show("scratch space", say::in_bytes(app.scratch_bytes));
         all.show("start_timeout", format!("{} s", app.start_timeout_ms / 1_000));
         app.outbound.iter().for_each(|it| all.hide("outbound access", it));
-        app.release_command.iter().for_each(|it| all.hide("release_command", it));
+        if let Some(release) = &app.release_command {
+            all.hide("release_command", &(&release.service, written_command(&release.command)));
+        }
         app.services.iter().for_each(|it| all.add_service(it));
         for (name, service) in contents.options.iter().flat_map(|it| &it.services) {
             all.add_fields(name, "options.", service);

@@ -1,5 +1,5 @@
-//! Parses `.env` files. The format has no standard, so this accepts the common syntax and rejects variable references,
-//! which some tools expand and others do not.
+//! Parses `.env` files. The format has no standard, so this accepts the common syntax. [`parse`] rejects variable
+//! references, which some tools expand and others do not.
 //!
 //! Errors contain no text from the file, because any of it may be a secret. `bench/fuzz` includes this file by path, so
 //! it depends only on the standard library.
@@ -16,6 +16,7 @@ pub struct Error {
 pub enum Cause {
     Encoding,
     Nul,
+    Fence,
     NoAssignment,
     Name,
     Unclosed,
@@ -31,6 +32,7 @@ impl Cause {
         match self {
             Self::Encoding => ("the text is not valid Unicode", "save the file as UTF-8"),
             Self::Nul => ("found a NUL character", "save the file as UTF-8, and encode binary values with base64"),
+            Self::Fence => ("this line is a Markdown fence", "remove the fences around the file's content"),
             Self::NoAssignment => ("expected NAME=value", "start comments with #, and quote multi-line values"),
             Self::Name => {
                 ("invalid name", "use ASCII letters, digits, `_`, `.` and `-`, starting with a letter or `_`")
@@ -49,26 +51,50 @@ impl Cause {
     }
 }
 
+pub(crate) struct Assignment {
+    pub(crate) line: usize,
+    pub(crate) name: String,
+    pub(crate) value: String,
+    /// The offsets in `value` of each `$` that starts a reference.
+    pub(crate) references: Vec<usize>,
+}
+
 pub fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, Error> {
-    let text = decode(bytes)?;
     let mut values = BTreeMap::new();
+    for Assignment { line, name, value, references } in assignments(bytes)? {
+        if !references.is_empty() {
+            return Err(Error { line, cause: Cause::Reference });
+        }
+        if values.get(&name).is_some_and(|earlier| *earlier != value) {
+            return Err(Error { line, cause: Cause::Duplicate });
+        }
+        values.insert(name, value);
+    }
+    Ok(values)
+}
+
+/// In the file's order.
+pub(crate) fn assignments(bytes: &[u8]) -> Result<Vec<Assignment>, Error> {
+    let text = decode(bytes)?;
+    let mut assignments = Vec::new();
     let mut rest = text.as_str();
+    let (mut line, mut counted) = (1, 0);
     loop {
         // Concatenated files have byte order marks in the middle too.
         rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         if rest.is_empty() {
-            return Ok(values);
+            return Ok(assignments);
         }
         if rest.starts_with('#') {
             rest = split_line(rest).1;
             continue;
         }
-        let before = &text[..text.len() - rest.len()];
-        let (name, value, after) = assignment(rest).map_err(|cause| error_after(before, cause))?;
-        if values.get(name).is_some_and(|earlier| *earlier != value) {
-            return Err(error_after(before, Cause::Duplicate));
-        }
-        values.insert(name.to_owned(), value);
+        let offset = text.len() - rest.len();
+        line += text[counted..offset].matches('\n').count();
+        counted = offset;
+        let (name, Value { text: value, references }, after) =
+            assignment(rest).map_err(|cause| Error { line, cause })?;
+        assignments.push(Assignment { line, name: name.to_owned(), value, references });
         rest = after;
     }
 }
@@ -97,9 +123,17 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Error> {
     if odd.is_empty() { Ok(text) } else { Err(error_after(&text, Cause::Encoding)) }
 }
 
+struct Value {
+    text: String,
+    references: Vec<usize>,
+}
+
 /// Returns the name, the value and the remaining lines.
-fn assignment(text: &str) -> Result<(&str, String, &str), Cause> {
+fn assignment(text: &str) -> Result<(&str, Value, &str), Cause> {
     let (line, rest) = split_line(text);
+    if line.starts_with("```") || line.starts_with("~~~") {
+        return Err(Cause::Fence);
+    }
     let (left, right) = line.split_once('=').ok_or(Cause::NoAssignment)?;
     let name = match left.trim().split_once(char::is_whitespace) {
         Some(("export", name)) => name.trim(),
@@ -116,25 +150,29 @@ fn assignment(text: &str) -> Result<(&str, String, &str), Cause> {
         Some('“' | '”' | '„' | '‘' | '’') => return Err(Cause::CurlyQuote),
         // Probably the padding of a base64 value that was wrapped without quotes.
         Some('=') => return Err(Cause::NoAssignment),
-        _ => (unquoted(right)?, rest),
+        _ => (unquoted(right), rest),
     };
     Ok((name, value, rest))
 }
 
-fn unquoted(text: &str) -> Result<String, Cause> {
+fn unquoted(text: &str) -> Value {
     let uncommented = text.match_indices('#').map(|(at, _)| &text[..at]).find(|it| it.ends_with(char::is_whitespace));
     let value = uncommented.unwrap_or(text).trim();
-    if value.split('$').skip(1).any(is_reference) { Err(Cause::Reference) } else { Ok(value.to_owned()) }
+    let references = value.match_indices('$').map(|(at, _)| at).filter(|at| is_reference(&value[at + 1..]));
+    Value { text: value.to_owned(), references: references.collect() }
 }
 
 /// `text` starts after the opening quote. Returns the value and the remaining lines.
-fn quoted(text: &str, quote: char) -> Result<(String, &str), Cause> {
+fn quoted(text: &str, quote: char) -> Result<(Value, &str), Cause> {
     let mut chars = text.chars();
-    let mut value = String::new();
+    let (mut value, mut references) = (String::new(), Vec::new());
     loop {
         match chars.next().ok_or(Cause::Unclosed)? {
             c if c == quote => break,
-            '$' if quote == '"' && is_reference(chars.as_str()) => return Err(Cause::Reference),
+            '$' if quote == '"' && is_reference(chars.as_str()) => {
+                references.push(value.len());
+                value.push('$');
+            }
             '\\' if quote == '"' => match chars.next().ok_or(Cause::Unclosed)? {
                 'n' => value.push('\n'),
                 'r' => value.push('\r'),
@@ -147,7 +185,7 @@ fn quoted(text: &str, quote: char) -> Result<(String, &str), Cause> {
     }
     let (trailing, rest) = split_line(chars.as_str());
     match trailing.trim_start().chars().next() {
-        None | Some('#') => Ok((value, rest)),
+        None | Some('#') => Ok((Value { text: value, references }, rest)),
         Some(_) => Err(Cause::AfterQuote),
     }
 }
@@ -209,6 +247,7 @@ mod tests {
         for (line, cause) in [
             (&b"B=\xe9"[..], Cause::Encoding),
             (b"B=\0", Cause::Nul),
+            (b"```env", Cause::Fence),
             (b"B\nC=d", Cause::NoAssignment),
             (b"YQ==", Cause::NoAssignment),
             (b"=c", Cause::Name),

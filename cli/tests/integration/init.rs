@@ -97,8 +97,11 @@ fn existing_code_gets_a_dockerfile_for_its_framework_and_lock_file() {
     check(&[("pyproject.toml", ""), ("uv.lock", ""), ("app/main.py", "api = FastAPI()")], &["uv sync", "app.main:api"]);
     check(&[("manage.py", ""), ("shop/wsgi.py", ""), ("poetry.lock", "")], &["poetry install", "shop.wsgi"]);
     check(&[("Pipfile", ""), ("Procfile", "release: ./up\r\nweb: run \"it\"\r\n")], &[r#""run \"it\""]"#, "\"./up\"]"]);
-    check(&[("index.php", "")], &["'DocumentRoot /var/www/html'"]);
-    check(&[("composer.json", "{}"), ("artisan", ""), ("public/index.php", ""), node], &["html/public'", "\n[volumes"]);
+    check(&[("manage.py", ""), ("shop/wsgi.py", "")], &["pip install django"]);
+    check(&[("index.php", "")], &["'DocumentRoot /var/www/html'", "EGPCS"]);
+    let laravel = [("composer.json", "{}"), ("artisan", ""), ("public/index.php", ""), node];
+    check(&laravel, &["html/public'", "\n[volumes", "FROM app AS assets", "\nARG BOCAGE_BUILD_ENV\n"]);
+    check(&[("symfony.lock", ""), ("public/index.php", ""), (".env", ""), (".env.local", "")], &["\n!.env\napp = "]);
     check(&[("go.mod", ""), ("cmd/web/main.go", "package main\nfunc main() {}")], &["/server ./cmd/web"]);
     check(&[("Gemfile", "ruby '3.3.6'"), ("config.ru", "")], &["ruby:3.3.6-slim", "bundle add puma"]);
     check(&[("Gemfile", "gem 'propshaft'"), ("bin/rails", "")], &["assets:precompile", "/app/storage"]);
@@ -117,6 +120,8 @@ fn code_that_would_not_start_or_would_leak_gets_no_dockerfile() {
     for (files, code, cause) in [
         (&[("package.json", "{}")][..], 2, "Procfile"),
         (&[("package.json", "{,}")], 2, "line 1 column 2"),
+        (&[("index.php", ""), ("Procfile", "```\nrelease: ./up\n```")], 2, "line 1: this line is a Markdown fence"),
+        (&[("index.php", ""), ("symfony.lock", ""), (".env", ""), (".dockerignore", ".env*")], 4, "**/.env* !.env"),
         (&[("go.mod", "")], 2, "no main package"),
         (&[("index.php", ""), (".dockerignore", ".env.local")], 4, "would let .env into the image"),
     ] {

@@ -16,12 +16,13 @@ use bocage_protocol::{
     placement::Policy,
     resources::Resources,
 };
-use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options};
+use bocage_workload::{APP_FILE, App, OPTIONS_FILE, Options, internal::portable_command};
 
 use super::{
     Package,
     clone::Checkout,
     compose, single,
+    source::build_input::BuildInput,
     split::{Piece, Split},
     tier_files,
 };
@@ -85,7 +86,7 @@ impl Draft {
             let source = &self.images[&service.name];
             let earlier = resolved.iter().position(|(known, _)| *known == source);
             if earlier.is_none() {
-                resolved.push((source, resolve(source, architecture, say).await?));
+                resolved.push((source, resolve(source, &manifest.env, architecture, say).await?));
             }
             let Resolved { image, files: paths } = &resolved[earlier.unwrap_or(resolved.len() - 1)].1;
             files.extend(image.layers.iter().map(bocage_workload::Layer::path).zip(paths.iter().cloned()));
@@ -101,6 +102,11 @@ impl Draft {
                 (self.app, self.options, secrets) =
                     (project.app.clone(), project.options.clone(), project.secrets.clone());
             }
+        }
+        if let Some(release) = &mut self.app.release_command
+            && let Some(service) = self.app.services.iter().find(|service| service.name == release.service)
+        {
+            release.command = portable_command(service, &release.command);
         }
         super::network::check_exposure(&network, &self.app);
         self.app
@@ -167,7 +173,13 @@ pub(super) fn pack_with_tiers(
     Ok(package)
 }
 
-async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
+/// `settings` are the app's variables.
+async fn resolve(
+    source: &Source,
+    settings: &[(String, String)],
+    architecture: &str,
+    say: Say,
+) -> Result<Resolved, Failure> {
     if let Source::Build(build) = source
         && let Some(repository) = Repository::of(&build.context)
     {
@@ -175,18 +187,42 @@ async fn resolve(source: &Source, architecture: &str, say: Say) -> Result<Resolv
         let parent = folders::checkouts()?;
         let checkout = bocage_task::blocking(move || Checkout::fetch(&repository, &parent)).await?;
         let local = Source::Build(Build { context: checkout.context.clone(), ..build.clone() });
-        return resolve_here(&local, architecture, say).await;
+        return resolve_here(&local, settings, architecture, say).await;
     }
-    resolve_here(source, architecture, say).await
+    resolve_here(source, settings, architecture, say).await
 }
 
-async fn resolve_here(source: &Source, architecture: &str, say: Say) -> Result<Resolved, Failure> {
-    if let Source::Reference { text, .. } = source {
-        say.detail(format!("resolving {text}"));
-    }
-    if let Source::Build(build) = source {
-        super::checkout::warn(&build.context, true);
-    }
+async fn resolve_here(
+    source: &Source,
+    settings: &[(String, String)],
+    architecture: &str,
+    say: Say,
+) -> Result<Resolved, Failure> {
+    let options = image_options(architecture, say)?;
+    let resolved = match source {
+        Source::Reference { text, .. } => {
+            say.detail(format!("resolving {text}"));
+            bocage_image::resolve(source, &options).await?
+        }
+        Source::Build(build) => {
+            super::checkout::warn(&build.context, true);
+            let BuildInput { build, variables, files } = BuildInput::of(build, settings)?;
+            if !variables.is_empty() {
+                let names: Vec<_> = variables.keys().map(String::as_str).collect();
+                say.step(format!("the build gets {}", names.join(", ")));
+            }
+            let mut built = bocage_image::internal::build_with_files(build, &files, &options).await?;
+            let defaults = &mut built.image.config.env;
+            defaults.retain(|(name, _)| !variables.contains_key(name));
+            defaults.extend(variables);
+            built
+        }
+    };
+    say.detail(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));
+    Ok(resolved)
+}
+
+fn image_options(architecture: &str, say: Say) -> Result<bocage_image::Options, Failure> {
     let (bar, layers) = (Progress::new(say, "pulling"), Mutex::new(BTreeMap::new()));
     let progress = Arc::new(move |event| match (event, layers.lock()) {
         (Event::Building { tool }, _) => say.step(format!("building with {tool}")),
@@ -196,11 +232,5 @@ async fn resolve_here(source: &Source, architecture: &str, say: Say) -> Result<R
         }
         _ => {}
     });
-    let resolved = bocage_image::resolve(
-        source,
-        &bocage_image::Options { cache: folders::images()?, architecture: architecture.into(), progress },
-    )
-    .await?;
-    say.detail(format!("pinned {} at {}", resolved.image.reference, resolved.image.digest));
-    Ok(resolved)
+    Ok(bocage_image::Options { cache: folders::images()?, architecture: architecture.into(), progress })
 }

@@ -1,12 +1,12 @@
 //! A deploy without a manifest replaces an app's content, and keeps its settings.
 
 use bocage_protocol::{app::Kind, capacity::Capabilities, cell::Release, manifest::Manifest, placement::Policy};
-use bocage_workload::{App, MountSource, Options};
+use bocage_workload::{App, MountSource, Options, ReleaseCommand};
 
 use super::{
     Parts, Project,
     containers::{Draft, Origin},
-    room_for,
+    room_for, single,
 };
 use crate::{
     failure::Failure,
@@ -94,7 +94,13 @@ impl Draft {
         self.origin = Origin::Kept { port: container.port, exposed: service.image.config.exposed_ports.clone() };
         self.images = std::mem::take(&mut self.images).into_values().map(|it| (service.name.clone(), it)).collect();
         self.platform = Some(service.image.architecture.clone()).filter(|it| !it.is_empty());
+        // A Procfile belongs to the content, so its release line is not inherited.
+        let from_procfile = self.app.release_command.take();
         (self.app, self.options) = (old.clone(), options);
+        self.app.release_command.take_if(|release| single::is_from_procfile(release));
+        if let Some(release) = from_procfile {
+            self.app.release_command = Some(ReleaseCommand { service: service.name.clone(), ..release });
+        }
         // These are part of the previous release's content.
         self.options.seeds.clear();
         let shipped = self.app.services[0].mounts.extract_if(.., |it| matches!(it.source, MountSource::Files(_)));

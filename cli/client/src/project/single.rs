@@ -8,11 +8,17 @@ use bocage_protocol::{
     network::Network,
     time::millis,
 };
-use bocage_workload::{App, Healthcheck, Ingress, Limits, Mount, MountSource, Probe, ReleaseCommand, Service};
+use bocage_workload::{
+    App, Healthcheck, Ingress, Limits, Mount, MountSource, Probe, ReleaseCommand, Service,
+    internal::{BUILDPACK_LAUNCHER, as_script, written_command},
+};
 
 use super::{
     containers::{Draft, Origin},
-    source::{self, Code},
+    source::{
+        self, Code,
+        procfile::{self, Procfile},
+    },
 };
 use crate::{
     failure::{Exit, Failure},
@@ -29,9 +35,10 @@ fn invalid(what: String, next: &str) -> Failure {
 }
 
 pub(super) fn draft(found: &Found, mut container: Container) -> Result<Draft, Failure> {
-    if let (Some(context), None) = (&container.build, &container.dockerfile)
-        && !Code(&found.folder.join(context)).has_dockerfile()
-    {
+    let context = container.build.as_ref().map(|context| found.folder.join(context));
+    let uses_builder =
+        container.dockerfile.is_none() && context.as_ref().is_some_and(|context| !Code(context).has_dockerfile());
+    if uses_builder {
         container.port.get_or_insert(source::PORT);
     }
     let source = match (&container.build, &found.manifest.source) {
@@ -48,7 +55,7 @@ pub(super) fn draft(found: &Found, mut container: Container) -> Result<Draft, Fa
     let secrets = container.secret_files.iter().map(|(name, path)| (MountSource::Secret(name.clone()), path, true));
     let volumes = container.volumes.iter().map(|(name, path)| (MountSource::Volume(name.clone()), path, false));
     let resources = found.manifest.policy.instance;
-    let service = Service {
+    let mut service = Service {
         name: SERVICE.into(),
         entrypoint: container.entrypoint.as_ref().map(words).transpose()?,
         command: container.command.as_ref().map(words).transpose()?,
@@ -60,11 +67,22 @@ pub(super) fn draft(found: &Found, mut container: Container) -> Result<Draft, Fa
             .collect(),
         ..Service::default()
     };
+    if uses_builder {
+        run_command_as_written(&mut service, source::builder());
+    }
     let host = |text: &String| {
         let error = || invalid(format!("invalid host {text:?} in allowed_outbound_hosts"), "use HOST or HOST:PORT");
         bocage_workload::outbound_host(text).ok_or_else(error)
     };
-    let release_command = container.release_command.as_ref().map(words).transpose()?;
+    let release_command = match (&container.release_command, &context) {
+        (Some(command), _) => Some(words(command)?).filter(|words| !words.is_empty()),
+        (None, Some(context)) if uses_builder => Procfile::read(context)?.release().map(procfile_command),
+        (None, Some(context)) => {
+            warn_of_unused_release(context);
+            None
+        }
+        (None, None) => None,
+    };
     let app = App {
         services: vec![service],
         ingress: None,
@@ -80,6 +98,37 @@ pub(super) fn draft(found: &Found, mut container: Container) -> Result<Draft, Fa
         platform: container.platform.clone(),
         origin: Origin::Manifest(container),
     })
+}
+
+/// The user did not choose the builder's entrypoint, so `command` replaces the server instead of being appended.
+fn run_command_as_written(service: &mut Service, builder: Option<&str>) {
+    let (None, Some(command)) = (&service.entrypoint, &mut service.command) else { return };
+    let is_program = command.first().is_some_and(|word| !word.starts_with('-'));
+    match builder.filter(|_| is_program) {
+        Some("pack") => service.entrypoint = Some(BUILDPACK_LAUNCHER.map(Into::into).into()),
+        Some(_) => *command = as_script(command),
+        None => {}
+    }
+}
+
+/// The last word is the script's `$0`. It prefixes bash's errors, and shows a later deploy where the command is from.
+fn procfile_command(line: &str) -> Vec<String> {
+    ["bash", "-c", line, procfile::FILE].map(Into::into).into()
+}
+
+pub(super) fn is_from_procfile(release: &ReleaseCommand) -> bool {
+    let command = written_command(&release.command);
+    command.get(2).is_some_and(|line| procfile_command(line) == command)
+}
+
+/// A Dockerfile's image may have no shell, and its project may keep the Procfile for another host.
+fn warn_of_unused_release(context: &Path) {
+    if Procfile::read(context).is_ok_and(|procfile| procfile.release().is_some()) {
+        say::warning(
+            "the Procfile's release line does not run in an image from a Dockerfile: copy it to release_command in \
+             the manifest's [container], or set release_command = []",
+        );
+    }
 }
 
 /// Settles what depends on the image.

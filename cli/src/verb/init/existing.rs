@@ -3,7 +3,7 @@ use std::{fmt::Write as _, fs};
 
 use bocage_client::{
     failure::{Exit, Failure},
-    project::source::{Code, Stack},
+    project::source::{BUILD_ENV, Code, Stack, ignore_file, procfile::Procfile},
 };
 
 use super::{Scaffold, go, node, php, python, ruby};
@@ -16,6 +16,8 @@ pub(super) struct Recipe {
     pub(super) dockerfile: String,
     /// Further lines for `.dockerignore`.
     pub(super) ignored: &'static str,
+    /// The `.env` files that the framework needs in the image.
+    pub(super) env_files: Vec<&'static str>,
     /// The path where the framework keeps uploads and its database.
     pub(super) volume: Option<&'static str>,
     /// A secret that the app cannot start without, and a command that prints its value.
@@ -30,7 +32,7 @@ pub(super) fn scaffold(code: Code, stack: Stack, app: &str) -> Result<Scaffold, 
         let what = format!("{} already contains {file}; nothing was written", code.0.display());
         return Err(Failure::new(Exit::Conflict, "exists", what).next("deploy it: bocage deploy"));
     }
-    if let Some(output) = code.site_output() {
+    if let Some(output) = code.site_output()? {
         return site(code, output, app);
     }
     let recipe = match stack {
@@ -40,17 +42,17 @@ pub(super) fn scaffold(code: Code, stack: Stack, app: &str) -> Result<Scaffold, 
         Stack::Ruby => ruby::recipe(code),
         Stack::Go => go::recipe(code),
     }?;
-    if code.has(".dockerignore") && !code.read(".dockerignore").lines().any(ignores_env) {
-        let what = "the existing .dockerignore would let .env into the image; nothing was written";
-        return Err(Failure::new(Exit::Conflict, "exists", what).next("add the line **/.env* to it, or delete it"));
+    let exceptions: Vec<_> = recipe.env_files.iter().map(|name| format!("!{name}\n")).collect();
+    if code.has(".dockerignore") {
+        check_ignore_file(&code.read(".dockerignore"), &recipe.env_files)?;
     }
     if let Some(file) = bocage_compose::find(code.0) {
         say::warning(format!("`bocage deploy` will use bocage.toml instead of {}", file.display()));
     }
 
     let mut manifest = format!("app = \"{app}\"\n\n[container]\nbuild = \".\"\n");
-    if let Some(command) = code.process("release") {
-        let _ = writeln!(manifest, "release_command = {}", toml::Value::from(vec!["sh", "-c", &command]));
+    if let Some(command) = Procfile::read(code.0)?.release() {
+        let _ = writeln!(manifest, "release_command = {}", toml::Value::from(vec!["bash", "-c", command]));
     }
     let (off, path) = recipe.volume.map_or(("# ", "/data"), |path| ("", path));
     let _ = writeln!(manifest, "\n# Only files in a volume survive a deploy or failover.");
@@ -59,19 +61,40 @@ pub(super) fn scaffold(code: Code, stack: Stack, app: &str) -> Result<Scaffold, 
     let notes = [
         Some(format!("Wrote a Dockerfile for {}. For a WebAssembly project, use --template.", stack.name())),
         recipe.note.map(Into::into),
-        code.has(".env").then(|| format!(".env stays out of the image. Load it: bocage secrets import {app} .env")),
+        (!recipe.env_files.is_empty()).then(|| {
+            let files = recipe.env_files.join(" and ");
+            format!("The image includes {files}, and is stored unencrypted. Move secrets to `bocage secrets`.")
+        }),
+        [".env.production", ".env"]
+            .into_iter()
+            .find(|name| code.0.join(name).is_file() && !recipe.env_files.contains(name))
+            .map(|name| format!("{name} stays out of the image. Load it: bocage secrets import {app} {name}")),
     ];
     Ok(Scaffold {
         files: vec![("Dockerfile", recipe.dockerfile)],
-        optional: vec![(".dockerignore", [IGNORED, recipe.ignored].concat()), ("bocage.toml", manifest)],
+        optional: vec![
+            (".dockerignore", [IGNORED, recipe.ignored, &exceptions.concat()].concat()),
+            ("bocage.toml", manifest),
+        ],
         build: recipe.secret.into_iter().flat_map(set).collect(),
         notes: notes.into_iter().flatten().collect(),
         ..Scaffold::default()
     })
 }
 
-fn ignores_env(pattern: &str) -> bool {
-    ["*", "**", ".*"].contains(&pattern.trim()) || pattern.trim().trim_matches(['*', '/']) == ".env"
+/// An existing `.dockerignore` is kept, so it must exclude the secrets and none of the `needed` files.
+fn check_ignore_file(patterns: &str, needed: &[&str]) -> Result<(), Failure> {
+    let secrets = if needed.contains(&".env") { ".env.local" } else { ".env" };
+    let problem = match needed.iter().find(|name| ignore_file::excludes(patterns, name)) {
+        Some(name) => format!("keep {name} out of the image, which needs it"),
+        None if ignore_file::excludes(patterns, secrets) => return Ok(()),
+        None => format!("let {secrets} into the image"),
+    };
+    let lines: Vec<_> =
+        ["**/.env*".to_owned()].into_iter().chain(needed.iter().map(|name| format!("!{name}"))).collect();
+    let what = format!("the existing .dockerignore would {problem}; nothing was written");
+    let next = format!("delete it, or add at its end, each on its own line: {}", lines.join(" "));
+    Err(Failure::new(Exit::Conflict, "exists", what).next(next))
 }
 
 fn site(code: Code, output: &str, app: &str) -> Result<Scaffold, Failure> {
@@ -100,9 +123,16 @@ pub(super) fn copy_and_install(files: Option<&str>, install: &str) -> String {
     files.map_or_else(|| format!("COPY . .\nRUN {install}"), |it| format!("COPY {it} ./\nRUN {install}\nCOPY . ."))
 }
 
+/// The Dockerfile lines for a step that compiles variables into the app.
+pub(super) fn run_with_variables(step: &str) -> String {
+    let comment =
+        "# `bocage deploy` exports build_args and public variables, such as NEXT_PUBLIC_* and VITE_*, in this.";
+    format!("{comment}\nARG {BUILD_ENV}\nRUN eval \"${BUILD_ENV}\" && {step}")
+}
+
 /// The value for `CMD`. The `Procfile` overrides what was `detected`.
 pub(super) fn command(code: Code, detected: Option<String>) -> Result<String, Failure> {
-    let line = code.process("web").or(detected).ok_or_else(|| {
+    let line = Procfile::read(code.0)?.web().map(String::from).or(detected).ok_or_else(|| {
         Failure::new(Exit::Usage, "source", format!("cannot tell how to start the app in {}", code.0.display()))
             .next("add a Procfile with the line `web: COMMAND`, or pass --template for a new WebAssembly project")
     })?;

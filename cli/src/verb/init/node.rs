@@ -5,9 +5,11 @@ use bocage_client::{
 };
 use serde_json::Value;
 
-use super::existing::{Recipe, command, copy_and_install, pinned, render, version};
+use super::existing::{Recipe, command, copy_and_install, pinned, render, run_with_variables, version};
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/node");
+/// Without it SvelteKit assumes HTTPS, and rejects forms as cross-site on a mesh that serves plain HTTP.
+const SVELTEKIT: &str = "ENV PROTOCOL_HEADER=x-forwarded-proto";
 
 pub(super) struct Tools {
     pub(super) version: String,
@@ -27,8 +29,9 @@ pub(super) fn recipe(code: Code) -> Result<Recipe, Failure> {
         ["install\"", "\"prepare\"", "\"workspaces\"", "\"file:", "prisma"].iter().any(|it| text.contains(it));
     let is_plain = manager == "npm" && !needs_code && !code.has(".npmrc") && !code.has("npm-shrinkwrap.json");
     let mut build = vec![copy_and_install(is_plain.then_some("package*.json"), tools.install)];
-    build.extend(package["scripts"].get("build").map(|_| format!("RUN {manager} run build")));
+    build.extend(package["scripts"].get("build").map(|_| run_with_variables(&format!("{manager} run build"))));
     let command = command(code, start(code, &package))?;
+    let settings = if depends_on(&package, "@sveltejs/adapter-node") { SVELTEKIT } else { "" };
     Ok(Recipe {
         dockerfile: render(
             TEMPLATE,
@@ -36,6 +39,7 @@ pub(super) fn recipe(code: Code) -> Result<Recipe, Failure> {
                 ("version", &tools.version),
                 ("manager", &tools.setup),
                 ("build", &build.join("\n")),
+                ("settings", settings),
                 ("command", &command),
             ],
         ),
@@ -69,6 +73,14 @@ pub(super) fn tools(code: Code, package: &Value) -> Tools {
     let pin = pinned(code, &[".nvmrc", ".node-version"]);
     let wanted = pin.as_deref().or_else(|| package["engines"]["node"].as_str()).unwrap_or_default();
     Tools { version: version(wanted, 1, "26"), setup, install }
+}
+
+impl Tools {
+    /// Dockerfile lines that add Node and the package manager to another language's image.
+    pub(super) fn beside_another_language(&self) -> String {
+        let Self { version, setup, .. } = self;
+        format!("COPY --from=docker.io/library/node:{version}-slim /usr/local /usr/local\n{setup}").trim_end().into()
+    }
 }
 
 fn start(code: Code, package: &Value) -> Option<String> {

@@ -5,8 +5,8 @@ use bocage_client::{
 };
 
 use super::{
-    existing::{Recipe, render, version},
-    node::{self, Tools},
+    existing::{Recipe, render, run_with_variables, version},
+    node,
 };
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/php");
@@ -19,6 +19,8 @@ RUN mkdir -p bootstrap/cache storage/app/public storage/logs storage/framework/c
 CMD ["sh", "-c", "runuser -u www-data -- php artisan migrate --force && exec apache2-foreground"]"#;
 /// Symfony does not start without a `.env`.
 const SYMFONY: &str = "ENV APP_ENV=prod\nRUN touch .env";
+/// Symfony serves mapped assets by itself only in debug mode.
+const ASSET_MAP: &str = "RUN runuser -u www-data -- php bin/console asset-map:compile";
 
 pub(super) fn recipe(code: Code) -> Result<Recipe, Failure> {
     let root = ["/public", "/web", "/webroot", "/public_html", "/www", ""];
@@ -35,21 +37,24 @@ pub(super) fn recipe(code: Code) -> Result<Recipe, Failure> {
         recipe.ignored = "vendor\nstorage\nbootstrap/cache\npublic/hot\npublic/storage\n";
         recipe.volume = Some("/var/www/html/storage");
         recipe.secret = Some(("APP_KEY", "openssl rand -hex 16"));
-    } else if code.has("symfony.lock") {
+    } else if code.is_symfony() {
         build.push(SYMFONY.into());
         recipe.ignored = "vendor\nvar\nconfig/secrets/*/*.private.php\n";
+        recipe.env_files = code.symfony_defaults();
         recipe.secret = Some(("APP_SECRET", "openssl rand -hex 16"));
     } else if composer.is_object() {
         recipe.ignored = "vendor\n";
     }
     build.extend(composer.is_object().then(|| COMPOSER.into()));
+    build.extend(composer["require"].get("symfony/asset-mapper").map(|_| ASSET_MAP.into()));
     if package["scripts"]["build"].is_string() {
-        let (Tools { version, setup, install }, manager) = (node::tools(code, &package), code.package_manager());
+        let (tools, manager) = (node::tools(code, &package), code.package_manager());
         build.extend([
-            format!("\nFROM docker.io/library/node:{version}-slim AS assets\n{setup}").trim_end().into(),
-            "WORKDIR /app\nCOPY --from=app /var/www/html .".into(),
-            format!("RUN {install} && {manager} run build && rm -rf node_modules"),
-            format!("\nFROM app\nCOPY --from=assets --chown=www-data:www-data /app{root} .{root}"),
+            "\n# An asset build may call php, as those of Laravel's starter kits do.\nFROM app AS assets".into(),
+            tools.beside_another_language(),
+            format!("RUN {}", tools.install),
+            run_with_variables(&format!("{manager} run build && rm -rf node_modules")),
+            format!("\nFROM app\nCOPY --from=assets --chown=www-data:www-data /var/www/html{root} .{root}"),
         ]);
     }
     let version = version(composer["require"]["php"].as_str().unwrap_or_default(), 2, "8.4");

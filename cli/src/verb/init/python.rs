@@ -48,6 +48,9 @@ fn install(code: Code, project: &Value) -> String {
         return copy_and_install((!needs_code).then_some("requirements.txt"), "pip install -r requirements.txt");
     } else if project["project"].is_object() {
         ("uv", "sync --active --inexact --no-dev --python /venv")
+    } else if code.has("manage.py") {
+        // `django-admin startproject` lists no dependencies.
+        return "# Add a requirements.txt to pin this.\nRUN pip install django\nCOPY . .".into();
     } else {
         return "COPY . .".into();
     };

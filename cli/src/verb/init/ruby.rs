@@ -2,8 +2,8 @@
 use bocage_client::{failure::Failure, project::source::Code};
 
 use super::{
-    existing::{Recipe, command, pinned, render, version},
-    node::{self, Tools},
+    existing::{Recipe, command, pinned, render, run_with_variables, version},
+    node,
 };
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/ruby");
@@ -18,12 +18,12 @@ pub(super) fn recipe(code: Code) -> Result<Recipe, Failure> {
     let mut build = Vec::new();
     let start = if code.has("bin/rails") {
         if code.has("package.json") {
-            let Tools { version, setup, install } = node::tools(code, &code.json("package.json")?);
-            build.push(format!("COPY --from=docker.io/library/node:{version}-slim /usr/local /usr/local"));
-            build.push(format!("{setup}\nRUN {install}").trim_start().into());
+            let tools = node::tools(code, &code.json("package.json")?);
+            build.extend([tools.beside_another_language(), format!("RUN {}", tools.install)]);
         }
         if uses("propshaft") || uses("sprockets-rails") {
-            build.push("RUN SECRET_KEY_BASE=unused bundle exec rails assets:precompile && rm -rf node_modules".into());
+            let precompile = "SECRET_KEY_BASE=unused bundle exec rails assets:precompile && rm -rf node_modules";
+            build.push(run_with_variables(precompile));
         }
         recipe.volume = Some("/app/storage");
         recipe.secret = Some(if code.has("config/master.key") {

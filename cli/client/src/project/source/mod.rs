@@ -1,14 +1,23 @@
 //! Recognises a directory of source code that has no Dockerfile or manifest.
 
-use std::{collections::BTreeMap, fs, path::Path};
+mod json_file;
+pub mod ignore_file;
+pub mod procfile;
+mod public_variables;
+pub(super) mod build_input;
+
+use std::{fs, path::Path};
 
 use bocage_protocol::text;
 use serde_json::Value;
 
+use self::procfile::Procfile;
 use crate::failure::{Exit, Failure};
 
 /// An image that is built from source listens on `$PORT`, which is this unless the user chooses another.
 pub const PORT: u16 = 8080;
+/// A Dockerfile that declares this argument gets shell commands in it, which export the build's variables.
+pub const BUILD_ENV: &str = "BOCAGE_BUILD_ENV";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stack {
@@ -77,12 +86,36 @@ impl Code<'_> {
     }
 
     pub fn has_dockerfile(self) -> bool {
-        super::DOCKERFILES.iter().chain(&["dockerfile"]).any(|name| self.0.join(name).is_file())
+        self.dockerfile().is_some()
+    }
+
+    pub(super) fn dockerfile(self) -> Option<&'static str> {
+        super::DOCKERFILES.into_iter().chain(["dockerfile"]).find(|name| self.0.join(name).is_file())
+    }
+
+    pub fn is_symfony(self) -> bool {
+        let composer = self.json("composer.json").unwrap_or_default();
+        self.has("symfony.lock") || composer["require"].get("symfony/framework-bundle").is_some()
+    }
+
+    /// The files of defaults that Symfony reads in production. One that Git ignores holds secrets instead.
+    pub fn symfony_defaults(self) -> Vec<&'static str> {
+        let ignored = self.read(".gitignore");
+        // A link could lead to any file of this machine.
+        let is_regular = |name: &str| self.0.join(name).symlink_metadata().is_ok_and(|metadata| metadata.is_file());
+        let is_committed = |name: &&str| is_regular(name) && !ignore_file::excludes(&ignored, name);
+        [".env", ".env.dist", ".env.prod"].into_iter().filter(is_committed).collect()
     }
 
     /// Empty if the file is missing or is not text.
     pub fn read(self, path: &str) -> String {
-        fs::read(self.0.join(path)).and_then(|bytes| text::decode(&bytes)).unwrap_or_default()
+        self.text(path).unwrap_or_default()
+    }
+
+    pub(super) fn text(self, path: &str) -> Result<String, Failure> {
+        let path = self.0.join(path);
+        let text = fs::read(&path).and_then(|bytes| text::decode(&bytes));
+        text.map_err(|error| Failure::new(Exit::Usage, "source", format!("cannot read {}: {error}", path.display())))
     }
 
     /// Null if the file is missing.
@@ -90,17 +123,7 @@ impl Code<'_> {
         if !self.has(path) {
             return Ok(Value::Null);
         }
-        serde_json::from_str(&self.read(path)).map_err(|error| {
-            Failure::new(Exit::Usage, "source", format!("{}: {error}", self.0.join(path).display()))
-                .next("correct its JSON")
-        })
-    }
-
-    /// A command from the `Procfile`.
-    pub fn process(self, name: &str) -> Option<String> {
-        let procfile = self.read("Procfile");
-        let (_, command) = procfile.lines().filter_map(|line| line.split_once(':')).find(|it| it.0.trim() == name)?;
-        Some(command.trim().to_owned()).filter(|it| !it.is_empty())
+        json_file::read(&self.0.join(path))
     }
 
     pub fn package_manager(self) -> &'static str {
@@ -118,10 +141,13 @@ impl Code<'_> {
     }
 
     /// Where a front-end project's build puts its site.
-    pub fn site_output(self) -> Option<&'static str> {
-        let package = self.json("package.json").ok().filter(|_| self.stack() == Some(Stack::Node))?;
+    pub fn site_output(self) -> Result<Option<&'static str>, Failure> {
+        if self.stack() != Some(Stack::Node) {
+            return Ok(None);
+        }
+        let package = self.json("package.json")?;
         let uses = |name| depends_on(&package, name);
-        let (_, program, output) = SITE_BUILDERS.iter().find(|it| uses(it.0))?;
+        let Some((_, program, output)) = SITE_BUILDERS.iter().find(|it| uses(it.0)) else { return Ok(None) };
         let previews = |word: &str| [program, "dev", "serve", "preview"].contains(&word.trim_start_matches("@11ty/"));
         let has_server = match package["scripts"]["start"].as_str() {
             Some(start) => !start.split_whitespace().any(previews),
@@ -129,12 +155,12 @@ impl Code<'_> {
         };
         let builds_server = uses("@sveltejs/adapter-auto") || SERVER_BUILDERS.iter().any(|it| uses(it.0));
         let is_static = uses("@sveltejs/adapter-static") || !(has_server || builds_server);
-        (is_static && self.process("web").is_none()).then_some(output)
+        Ok((is_static && Procfile::read(self.0)?.web().is_none()).then_some(output))
     }
 
     /// The error names the site to deploy instead.
     pub(super) fn reject_front_end(self) -> Result<(), Failure> {
-        let Some(output) = self.site_output() else { return Ok(()) };
+        let Some(output) = self.site_output()? else { return Ok(()) };
         let what = format!("not publishing {}: its package.json is a front-end project's", self.0.display());
         let (manager, site) = (self.package_manager(), self.0.join(output));
         Err(Failure::new(Exit::Usage, "site", what)
@@ -142,7 +168,7 @@ impl Code<'_> {
     }
 
     pub(super) fn require_builder(self, stack: Stack) -> Result<(), Failure> {
-        bocage_image::source_builder(&variables()).map(drop).ok_or_else(|| {
+        builder().map(drop).ok_or_else(|| {
             let (path, stack) = (self.0.display(), stack.name());
             let what = format!("{path} is a {stack} project with no manifest or Dockerfile");
             Failure::new(Exit::NotFound, "no-manifest", what)
@@ -155,6 +181,9 @@ pub fn depends_on(package: &Value, name: &str) -> bool {
     ["dependencies", "devDependencies"].iter().any(|kind| package[kind].get(name).is_some())
 }
 
-fn variables() -> BTreeMap<String, String> {
-    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
+/// The program that builds a directory without a Dockerfile on this machine.
+pub(super) fn builder() -> Option<&'static str> {
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    bocage_image::source_builder(&variables.collect())
 }
