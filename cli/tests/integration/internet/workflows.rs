@@ -31,6 +31,7 @@ fn the_documented_workflows_deploy_with_a_token() {
     for forge in ["GitHub", "GitLab", "Forgejo"] {
         let workflow = manual.split_once(&format!("## {forge}")).unwrap().1.split("```").nth(1).unwrap();
         let (settings, script) = workflow.split_once(" |\n").unwrap();
+        assert!(forge != "GitLab" || settings.contains("\n  environment: "), "GitLab orders only deployment jobs");
         let run = |checksum: &str| {
             let all = [("BOCAGE_TOKEN", text(&token["token"])), ("RELEASE_URL", &url), ("SCRIPT_SHA256", checksum)];
             let passed = all.into_iter().filter(|it| forge == "GitLab" || settings.contains(&format!(" {}: $", it.0)));
