@@ -4,6 +4,7 @@
 pub mod cell;
 pub mod caller;
 pub mod text;
+mod paste;
 pub mod quantity;
 pub mod network;
 pub mod manifest;
@@ -27,6 +28,11 @@ pub mod internal {
     #[must_use]
     pub fn is_setting(name: &str) -> bool {
         [crate::network::NETWORK_VARIABLE, cache::CACHE_VARIABLE].contains(&name)
+    }
+
+    /// Damage to a file that was copied from a web page.
+    pub mod paste {
+        pub use crate::paste::*;
     }
 
     /// Voters that are absent for a reboot.
