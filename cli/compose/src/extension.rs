@@ -138,7 +138,11 @@ impl Translator<'_> {
             Value::Text(_)
                 if matches!(
                     path,
-                    "place.allow_degraded" | "http.retry_keyed" | "routes.strip_prefix" | "routes.http2"
+                    "place.allow_degraded"
+                        | "http.retry_keyed"
+                        | "routes.strip_prefix"
+                        | "routes.http2"
+                        | "routes.sticky"
                 ) =>
             {
                 node.boolean()?.into()

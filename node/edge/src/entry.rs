@@ -34,6 +34,7 @@ use crate::{
     metrics::Metrics,
     problem::{problem, with_status},
     standby::{self, STANDBY},
+    sticky::Wish,
     tls::Secured,
     upload::Upload,
     websocket,
@@ -306,6 +307,11 @@ impl Entry {
             let repeatable = parts.method.is_idempotent() || (http.retry_keyed && is_keyed());
             let facts = RequestFacts { host, repeatable: repeatable && body.can_repeat(), waited: started.elapsed() };
             let mut decision = table.decide_by_load(&facts, &attempt, |instance| self.busy_requests(instance));
+            if known.is_some_and(|route| route.targets.len() > 1)
+                && let Some(wish) = Wish::of(&parts.headers)
+            {
+                decision = wish.apply(decision, &table, &attempt);
+            }
             // If the standby declines, the request must still be whole.
             if matches!(decision, Decision::Hold { .. } | Decision::Refresh)
                 && !is_overloaded

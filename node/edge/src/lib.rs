@@ -21,6 +21,7 @@ mod proxy;
 mod limiter;
 mod load;
 mod standby;
+mod sticky;
 mod cache;
 mod forward;
 mod pool;
@@ -81,6 +82,7 @@ pub use websocket::{is_websocket, map_incoming};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cache::{Accounts, AppCache, Caches, Counts, Plan as CachePlan, Saved, fuzz as fuzz_cache_fields};
+    pub use crate::sticky::{Visit, Wish};
 }
 
 /// Connections of clients at once; a further one is closed.

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bocage_edge::PeerStream;
+use bocage_edge::{PeerStream, internal::Wish};
 use bocage_protocol::{
     command::Command,
     id::{CellId, InstanceId},
@@ -45,6 +45,7 @@ impl Connections {
         host: &str,
         payer: CellId,
         purpose: Purpose,
+        wish: Option<Wish>,
     ) -> Result<Opened, Declined> {
         let account = (payer, purpose.kind());
         let share = self.opened.take(account).ok_or_else(too_many)?;
@@ -53,7 +54,10 @@ impl Connections {
         loop {
             let table = Arc::clone(&changed.borrow_and_update());
             let facts = RequestFacts { host, repeatable: true, waited: began.elapsed() };
-            let decision = table.decide_by_load(&facts, &attempt, |instance| WEIGHT * self.load.used(instance));
+            let mut decision = table.decide_by_load(&facts, &attempt, |instance| WEIGHT * self.load.used(instance));
+            if let Some(wish) = wish {
+                decision = wish.apply(decision, &table, &attempt);
+            }
             attempt.follows(&decision);
             match decision {
                 Decision::Go(target) => {

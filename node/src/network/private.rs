@@ -7,6 +7,7 @@ use std::{
 
 use bocage_container::PrivateName;
 use bocage_edge::PeerStream;
+use bocage_edge::internal::Wish;
 use bocage_protocol::{
     birth::host_of,
     cell::Description,
@@ -58,7 +59,7 @@ impl Client {
     /// Returns when the connection has ended. A failure to open it goes to the caller's log.
     pub(crate) async fn connect(self: Arc<Self>, socket: impl PeerStream, name: PrivateName, port: u16) {
         let to = Endpoint::new(name.service.clone(), port);
-        match self.connections.call(self.tenant, &self.app, self.instance, &name.app, to).await {
+        match self.connections.call(self.tenant, &self.app, self.instance, &name.app, to, None).await {
             Ok(accepted) => accepted.carry(socket).await,
             Err(declined) => {
                 let host = host_of(&name.app, self.tenant, &self.connections.zone);
@@ -93,6 +94,10 @@ pub(super) struct Accepted {
 }
 
 impl Accepted {
+    pub(super) const fn instance(&self) -> InstanceId {
+        self.opened.target.instance
+    }
+
     /// Returns when the connection has ended.
     pub(super) async fn carry(self, socket: impl PeerStream) {
         let meter = (!self.opened.target.local).then(|| self.connections.host.meters.of(self.caller));
@@ -109,9 +114,10 @@ impl Connections {
         InstanceId { cell, number }: InstanceId,
         target: &str,
         to: Endpoint,
+        wish: Option<Wish>,
     ) -> Result<Accepted, Declined> {
         let call = Call { app: app.into(), cell, number, to };
-        let opened = self.open(&host_of(target, tenant, &self.zone), cell, Purpose::Private(call)).await?;
+        let opened = self.open(&host_of(target, tenant, &self.zone), cell, Purpose::Private(call), wish).await?;
         Ok(Accepted { connections: self.clone(), opened, caller: cell })
     }
 

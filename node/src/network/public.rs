@@ -78,7 +78,7 @@ impl Connections {
     /// On the edge. Returns when the connection has ended.
     pub(crate) async fn carry_public(self: &Arc<Self>, client: impl PeerStream, cell: CellId, visit: Visit) {
         let Some(_share) = self.visitors.opened.take((cell, visit.client.ip().into())) else { return };
-        match self.open(&visit.host, cell, Purpose::Public(visit.clone())).await {
+        match self.open(&visit.host, cell, Purpose::Public(visit.clone()), None).await {
             Ok(opened) => self.carry(client, opened, None, IDLE_MAX).await,
             Err(declined) => tracing::debug!(%declined, host = visit.host, "a public TCP connection was declined"),
         }

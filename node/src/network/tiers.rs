@@ -1,13 +1,18 @@
 //! Keeps a group's tiers reachable while its main app fails over or restarts.
 //!
 //! The main app's instance usually forwards their requests. Without it, any voter applies the routes and does that.
+//! A sticky route always goes this way, because only here can a request choose the tier's instance.
 
-use std::{io, sync::Arc, time::Instant};
+use std::{
+    io,
+    sync::{Arc, OnceLock},
+    time::Instant,
+};
 
-use bocage_edge::{PeerStream, STANDBY, Upstream, routes};
+use bocage_edge::{PeerStream, STANDBY, Upstream, internal::Visit, routes};
 use bocage_protocol::{
     id::InstanceId,
-    network::{Endpoint, Network},
+    network::{Endpoint, Link, Network, Route},
 };
 use futures::FutureExt as _;
 use http::{Request, Response};
@@ -70,29 +75,50 @@ impl Front {
             return instances.serve(instance, request, context).await;
         };
 
+        let (exchange, mut request) = Exchange::begin(host.meters.of(instance.cell), request, began).await;
+        routes::apply(&routes, zone, &mut request).map_err(|refusal| RunError::Malformed(refusal.detail))?;
         let caller = InstanceId { cell: app.cell, number: STANDBY };
-        let (tier, to) = (link.app.clone(), Endpoint::new(Some(link.service.clone()), route.to.port));
-        let connections = self.connections.clone();
+        let result = match routes::redirect(route, &request) {
+            Some(response) => Ok(response),
+            None => self.connections.forward(caller, route, link, &self.limits, request).await,
+        };
+        instances.traffic.observe(instance.cell, began, &result);
+        exchange.end(result).await
+    }
+}
+
+impl Connections {
+    /// Sends a request that has taken `route` to a tier, on a connection of its own. It counts against `limits`.
+    pub(crate) async fn forward(
+        self: &Arc<Self>,
+        caller: InstanceId,
+        route: &Route,
+        link: &Link,
+        limits: &Upstream,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, RunError> {
+        let (visit, answerer) = (route.sticky.then(|| Visit::of(&request)), Arc::new(OnceLock::new()));
+        let to = Endpoint::new(Some(link.service.clone()), route.to.port);
+        let captured = (self.clone(), link.app.clone(), to, answerer.clone());
         let connect = move || {
-            let (connections, app, tier, to) = (connections.clone(), app.clone(), tier.clone(), to.clone());
+            let (connections, tier, to, answerer) = captured.clone();
             async move {
+                let app = connections.host.apps.get(caller.cell).await.ok_or(io::ErrorKind::NotConnected)?;
+                let calling = connections.call(app.tenant, &app.app, caller, &tier, to, visit.and_then(|it| it.wish));
+                let carried = calling.await.map_err(io::Error::other)?;
+                answerer.get_or_init(|| carried.instance());
                 let (outer, inner) = tokio::io::duplex(BUFFER_BYTES);
-                let carried =
-                    connections.call(app.tenant, &app.app, caller, &tier, to).await.map_err(io::Error::other)?;
                 tokio::spawn(carried.carry(inner));
                 Ok(outer)
             }
             .boxed()
         };
         let mut upstream = Upstream::over(connect, route.http2, false);
-        upstream.share_limits(&self.limits);
-        let (exchange, mut request) = Exchange::begin(host.meters.of(instance.cell), request, began).await;
-        routes::apply(&routes, zone, &mut request).map_err(|refusal| RunError::Malformed(refusal.detail))?;
-        let result = match routes::redirect(route, &request) {
-            Some(response) => Ok(response),
-            None => upstream.serving(request).await,
-        };
-        instances.traffic.observe(instance.cell, began, &result);
-        exchange.end(result).await
+        upstream.share_limits(limits);
+        let mut response = upstream.serving(request).await?;
+        if let Some((visit, instance)) = visit.zip(answerer.get()) {
+            visit.assign(route, *instance, &mut response);
+        }
+        Ok(response)
     }
 }

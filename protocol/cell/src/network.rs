@@ -71,6 +71,9 @@ pub struct Route {
     /// Send every request as cleartext HTTP/2.
     #[serde(skip_serializing_if = "is_default")]
     pub http2: bool,
+    /// A cookie keeps each visitor with one instance.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sticky: bool,
 }
 
 /// A port that takes TCP connections from outside the mesh.

@@ -1,7 +1,11 @@
 //! Routes by path and hostname, in an app without a default port.
 
 use super::{image, under_load};
-use crate::common::{faults::DAEMON, hedge::Demo};
+use crate::common::{
+    faults::DAEMON,
+    hedge::Demo,
+    nodes::{PATIENCE, within},
+};
 
 /// Answers with its port and the path, and echoes on a WebSocket at `/socket`. It starts after `$DELAY` seconds.
 const SERVER: &str = "import asyncio, http, os, sys, websockets
@@ -90,4 +94,32 @@ fn a_release_whose_routed_service_crashes_is_rolled_back() {
     let failed = mesh.tries("bocage deploy");
     assert!(failed.code != 0 && failed.err.contains("exited with status 3"), "{}", failed.err);
     assert_eq!(mesh.get(0, &format!("api.{host}"), "/").as_deref(), Ok("hello"));
+}
+
+#[test]
+fn a_sticky_route_keeps_a_visitor_with_one_instance_of_an_app_or_a_tier() {
+    let (busybox, mesh) = (image("busybox"), Demo::isolated(3));
+    let store = format!("  store: {{image: '{busybox}', volumes: ['data:/data']}}\nvolumes: {{data: }}");
+    for (name, others) in [("alone", ""), ("group", &*store)] {
+        let file = format!(
+            "name: {name}\nx-bocage: {{routes: [{{to: 'web:80', sticky: true}}]}}\nservices:
+  web: {{image: '{busybox}', command: [sh, -c, 'hostname >/www/index.html; httpd -f -h /www'], deploy: {{replicas: 2}}}}
+{others}"
+        );
+        mesh.has("compose.yaml", file);
+        let host = mesh.live("bocage deploy");
+        let get = |node, cookie: &str| {
+            mesh.sh(&format!("curl -si -H 'Host: {host}' -H 'Cookie: {cookie}' {}", mesh.field(node, "edge")))
+        };
+        let first = get(0, "a=1");
+        let cell = first.split_once("bocage_instance=").and_then(|(_, rest)| rest.split_once('-')).expect(&first).0;
+        for number in [1, 2] {
+            let cookie = format!("a=1; bocage_instance={cell}-{number}");
+            for node in mesh.indices() {
+                within(PATIENCE, "the edge knows the instance", || !get(node, &cookie).contains("set-cookie"));
+                assert!(get(node, &cookie).ends_with(&format!("web-{number}\n")), "{name}, through node {node}");
+            }
+        }
+        assert!(get(0, &format!("bocage_instance={cell}-9")).contains("set-cookie: bocage_instance="));
+    }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
 use super::rules::{self, Terms, Variant};
-use crate::headers;
+use crate::{compress, headers, sticky};
 
 /// Charged for a page's bookkeeping, so that tiny pages cannot exceed the bound.
 const PAGE_OVERHEAD_BYTES: usize = 1 << 10;
@@ -52,10 +52,8 @@ impl Page {
     pub(super) fn new(Draft { status, fields, body, recoded, variant, terms, age }: Draft, now: Instant) -> Self {
         static LAST_ID: AtomicU64 = AtomicU64::new(0);
         let mut fields = stored_fields(&fields);
-        if recoded.is_some()
-            && !headers::list(&fields, header::VARY).any(|it| it.eq_ignore_ascii_case("accept-encoding"))
-        {
-            fields.append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+        if recoded.is_some() {
+            compress::vary(&mut fields);
         }
         let recoded = recoded.map(|body| Representation::new(status, recoded_fields(&fields), body));
         Self {
@@ -153,11 +151,14 @@ pub(super) fn is_gzip(fields: &HeaderMap) -> bool {
 
 /// Copies the values, because each of the originals keeps a connection's whole buffer alive.
 fn stored_fields(fields: &HeaderMap) -> HeaderMap {
-    let is_kept = |name: &HeaderName| name != header::AGE && !name.as_str().starts_with("proxy-auth");
+    let is_kept = |name: &HeaderName, value: &HeaderValue| {
+        let is_sticky = name == header::SET_COOKIE && sticky::is_own(value.as_bytes());
+        !is_sticky && name != header::AGE && !name.as_str().starts_with("proxy-auth")
+    };
     let copy = |(name, value): (&HeaderName, &HeaderValue)| {
         Some((name.clone(), HeaderValue::from_bytes(value.as_bytes()).ok()?))
     };
-    let mut stored: HeaderMap = fields.iter().filter(|(name, _)| is_kept(name)).filter_map(copy).collect();
+    let mut stored: HeaderMap = fields.iter().filter(|(name, value)| is_kept(name, value)).filter_map(copy).collect();
     if !stored.contains_key(header::DATE)
         && let Ok(date) = httpdate::fmt_http_date(SystemTime::now()).try_into()
     {

@@ -12,7 +12,11 @@ use bocage_protocol::internal::cache::Settings;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, request::Parts};
 
 use super::directives::{self, Directives};
-use crate::{headers, idempotency::is_credential};
+use crate::{
+    headers,
+    idempotency::is_credential,
+    sticky::{self, Wish},
+};
 
 /// The lifetime of a page while a deploy is under way.
 const CHANGING_LIFETIME_MAX: Duration = Duration::from_secs(1);
@@ -145,7 +149,7 @@ impl Rules {
         }
         let pairs = headers.get_all(name).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
         let mut pairs = pairs.map(<[u8]>::trim_ascii).filter(|pair| !pair.is_empty());
-        pairs.any(|pair| !is_listed(&self.settings.ignored_cookies, pair))
+        pairs.any(|pair| !sticky::is_own(pair) && !is_listed(&self.settings.ignored_cookies, pair))
     }
 
     /// The URL that the app sees. It keeps the hostname's case and port, because apps put both in their links.
@@ -195,7 +199,9 @@ impl Rules {
 
     #[cfg_attr(not(test), expect(clippy::unused_self, reason = "tests plant a leak"))]
     fn check_shareable(&self, fields: &HeaderMap, directives: &Directives) -> Result<(), Unstored> {
-        let sets_cookie = fields.keys().any(|name| name.as_str().starts_with("set-cookie"));
+        let sets_cookie = fields
+            .iter()
+            .any(|(name, value)| name.as_str().starts_with("set-cookie") && !sticky::is_own(value.as_bytes()));
         #[cfg(test)]
         let sets_cookie = sets_cookie && self.leak != Some(Leak::StoresCookies);
         let is_token = |name: &HeaderName| ["secret", "session", "token"].iter().any(|it| name.as_str().contains(it));
@@ -250,7 +256,7 @@ pub(super) fn selecting<'a>(request: &'a HeaderMap, name: &HeaderName) -> Option
     Some(lines.fold(first, |joined, line| Cow::Owned([&joined[..], b", ", line].concat())))
 }
 
-/// The request that may fill the cache: a GET of `key` without the visitor's cookies or address.
+/// The request that may fill the cache: a GET of `key` without the visitor's address or the app's cookies.
 pub(super) fn anonymous(request: &Parts, key: &str, accepts_gzip: bool) -> Parts {
     let (mut fill, ()) = http::Request::new(()).into_parts();
     fill.uri = key.parse().unwrap_or_else(|_| request.uri.clone());
@@ -260,6 +266,7 @@ pub(super) fn anonymous(request: &Parts, key: &str, accepts_gzip: bool) -> Parts
         let name = name.replace('_', "-");
         name.starts_with("x-forwarded") || matches!(&*name, "cookie" | "x-real-ip" | "forwarded")
     });
+    fill.headers.extend(Wish::of(&request.headers).map(|wish| (header::COOKIE, wish.cookie())));
     let scheme = if key.starts_with("https:") { "https" } else { "http" };
     fill.headers.insert(headers::FORWARDED_PROTO, HeaderValue::from_static(scheme));
     if let Some(host) = fill.uri.authority().and_then(|authority| HeaderValue::from_str(authority.as_str()).ok()) {

@@ -171,7 +171,7 @@ fn weakened(headers: &HeaderMap) -> Option<HeaderValue> {
 }
 
 /// Leaves one line, because some caches read only the last, and would no longer tell the app's own variants apart.
-fn vary(headers: &mut HeaderMap) {
+pub(super) fn vary(headers: &mut HeaderMap) {
     const NAME: &str = "Accept-Encoding";
     if !headers.contains_key(header::VARY) {
         headers.insert(header::VARY, HeaderValue::from_static(NAME));

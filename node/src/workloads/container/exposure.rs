@@ -9,23 +9,28 @@ use std::{
 };
 
 use bocage_container::{Client, Direct, ErrorKind};
-use bocage_edge::{Upstream, problem, routes};
+use bocage_edge::{Upstream, internal::Visit, problem, routes};
 use bocage_protocol::{
     cell::rollout::{Severity, Trouble},
-    network::{Endpoint, Network, Route, TcpPort},
+    id::InstanceId,
+    network::{Endpoint, Link, Network, Route, TcpPort},
     refusal::{Code, Refusal},
 };
 use bocage_task::lock;
 use bocage_workload::Ingress;
 use futures::{FutureExt as _, future::join_all};
-use http::Request;
+use http::{Request, Response};
 use tokio::{
     net::TcpStream,
     sync::OwnedSemaphorePermit,
     time::{sleep, timeout},
 };
 
-use crate::{instances::driver::Served, runtime::Body};
+use crate::{
+    instances::driver::Served,
+    network::Connections,
+    runtime::{Body, RunError},
+};
 
 /// How long a new pod's routes and TCP ports may take to open. It then serves without them.
 const OPENING_MAX: Duration = Duration::from_secs(20);
@@ -45,6 +50,14 @@ pub(crate) struct Exposure {
     /// Of the last release that this pod satisfied.
     tcp: Mutex<Vec<TcpPort>>,
     dialler: Arc<Dialler>,
+    sticky: Sticky,
+}
+
+/// What sticky routes need.
+pub(super) struct Sticky {
+    pub(super) instance: InstanceId,
+    pub(super) links: BTreeMap<String, Link>,
+    pub(super) connections: Arc<Connections>,
 }
 
 /// Since they were last taken.
@@ -70,6 +83,7 @@ impl Exposure {
         zone: String,
         ingress: Option<Ingress>,
         network: Network,
+        sticky: Sticky,
     ) -> Arc<Self> {
         let Network { routes, tcp, links, .. } = network;
         let direct = Direct::new(runner.clone(), pod.clone());
@@ -85,13 +99,16 @@ impl Exposure {
             upstreams.insert(target, upstream);
         }
         let counters = upstreams.keys().map(|target| (target.clone(), Counters::default())).collect();
-        Arc::new(Self { zone, routes, ingress, upstreams, counters, tcp: tcp.into(), dialler })
+        Arc::new(Self { zone, routes, ingress, upstreams, counters, tcp: tcp.into(), dialler, sticky })
     }
 
     pub(super) fn serve(&self, mut request: Request<Body>) -> Served<'_> {
         let refusal = match routes::apply(&self.routes, &self.zone, &mut request) {
             Ok(Some(route)) if let Some(response) = routes::redirect(route, &request) => {
                 return Box::pin(async move { Ok(response) });
+            }
+            Ok(Some(route)) if route.sticky => {
+                return self.counters[&target_of(route)].counting(Box::pin(self.serve_sticky(route, request)));
             }
             Ok(route) => match route.map(target_of).as_ref().or(self.ingress.as_ref()) {
                 Some(target) => return self.counters[target].counting(self.upstreams[target].serving(request)),
@@ -101,6 +118,17 @@ impl Exposure {
             Err(refusal) => refusal,
         };
         Box::pin(async move { Ok(problem(&refusal)) })
+    }
+
+    async fn serve_sticky(&self, route: &Route, request: Request<Body>) -> Result<Response<Body>, RunError> {
+        let (Sticky { instance, links, connections }, upstream) = (&self.sticky, &self.upstreams[&target_of(route)]);
+        if let Some(link) = route.to.service.as_ref().and_then(|name| links.get(&name.to_ascii_lowercase())) {
+            return connections.forward(*instance, route, link, upstream, request).await;
+        }
+        let visit = Visit::of(&request);
+        let mut response = upstream.serving(request).await?;
+        visit.assign(route, *instance, &mut response);
+        Ok(response)
     }
 
     /// The requests and errors of each service since the last call.

@@ -34,7 +34,7 @@ use tokio::{
 use super::{
     Containers, Runner,
     census::Census,
-    exposure::Exposure,
+    exposure::{Exposure, Sticky},
     launch::{contents, pod_name},
     liveness::Liveness,
     origin::{Origins, Stamp},
@@ -125,7 +125,10 @@ impl Pod {
     pub(super) fn follow(containers: &Arc<Containers>, runner: &Runner, name: String, label: Label) -> Arc<Self> {
         let (client, retiring) = (runner.pods.clone(), runner.retiring.clone());
         let zone = containers.origins.zone.clone();
-        let exposure = Exposure::new(client.clone(), name.clone(), zone, label.ingress.clone(), label.network.clone());
+        let (links, connections) = (label.network.links.clone(), containers.connections.clone());
+        let sticky = Sticky { instance: label.instance(), links, connections };
+        let exposure =
+            Exposure::new(client.clone(), name.clone(), zone, label.ingress.clone(), label.network.clone(), sticky);
         let pod = Arc::new(Self {
             name,
             created: Instant::now(),

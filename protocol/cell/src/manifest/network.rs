@@ -30,6 +30,8 @@ pub(super) struct RouteSection {
     strip_prefix: bool,
     #[serde(default)]
     http2: bool,
+    #[serde(default)]
+    sticky: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -145,7 +147,8 @@ impl Check<'_> {
 
     fn route(&self, written: &RouteSection) -> Result<Route, ManifestError> {
         let to = self.endpoint(self.typed(&written.to), written.to.span())?;
-        let mut route = Route { to, strip_prefix: written.strip_prefix, http2: written.http2, ..Route::default() };
+        let RouteSection { strip_prefix, http2, sticky, .. } = *written;
+        let mut route = Route { to, strip_prefix, http2, sticky, ..Route::default() };
         if let Some(host) = &written.host {
             let name = host.get_ref().trim().trim_end_matches('.').to_ascii_lowercase();
             let help = "use a domain such as \"admin.example.org\", or \"admin\" for a name below the app's own";

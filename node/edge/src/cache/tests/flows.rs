@@ -175,3 +175,12 @@ async fn a_saved_page_ages_while_the_node_is_off_and_is_refused_if_damaged_or_pu
     after.purge();
     assert_eq!(after.cache().load(&file, written), None);
 }
+
+#[tokio::test]
+async fn a_sticky_cookie_reaches_the_choice_of_an_instance_and_no_other_visitor() {
+    let (site, sticky) = (site(), "bocage_instance=0a0a0a0a-3");
+    let visit = site.get("/", &[("cookie", &format!("_ga=1; {sticky}"))]).await;
+    let fill = site.answer(response(200, &[MINUTE[0], ("set-cookie", "bocage_instance=0a0a0a0a-4")], "page")).await;
+    assert_eq!((fill.headers["cookie"].to_str().unwrap(), visit.await.unwrap().status), (sticky, 200));
+    assert_eq!(site.cached("/", &[]).await.fields.get("set-cookie"), None);
+}
