@@ -1,8 +1,9 @@
 //! An entry of an app's access log.
 
-use std::fmt;
+use std::{borrow::Cow, fmt};
 
 use http::{Request, header};
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -11,6 +12,8 @@ pub const VISITS_PAGE_MAX: usize = 1_000;
 
 /// Each text of an entry. A longer one is cut.
 const TEXT_BYTES_MAX: usize = 256;
+/// Beside all that is not ASCII.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'"').add(b'\\').add(b'<').add(b'>');
 
 /// A request that reached an instance. Its texts are the visitor's, percent-encoded to printable ASCII.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -67,14 +70,7 @@ impl fmt::Display for Visit {
 }
 
 fn text(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().min(TEXT_BYTES_MAX));
-    for byte in bytes.iter().take(TEXT_BYTES_MAX) {
-        if matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\' | b'<' | b'>') {
-            text.push(char::from(*byte));
-        } else {
-            let _ = fmt::Write::write_fmt(&mut text, format_args!("%{byte:02X}"));
-        }
-    }
+    let mut text = Cow::from(percent_encode(&bytes[..bytes.len().min(TEXT_BYTES_MAX)], ESCAPED)).into_owned();
     text.truncate(TEXT_BYTES_MAX);
     text
 }
