@@ -96,15 +96,19 @@ fn pages_follow_purges_and_restores_and_outlast_a_fire() {
     let home = mesh.host_of("blog");
     let pages: Vec<_> =
         mesh.indices().filter(|node| *node != home).map(|it| (it, blog.await_cached(it, "first"))).collect();
+    let voters = mesh.members("blog", "voter");
     mesh.burn(home);
-    let survivor = pages[0].0;
+    let is_up = || blog.ask(pages[0].0, "-m 1 -b session=editor").contains("first session=editor");
     within(PATIENCE, "the app runs elsewhere", || {
         for (node, page) in &pages {
-            assert_eq!(body(&blog.ask(*node, "")), page, "through node {node}");
+            let response = blog.ask(*node, "");
+            // A failover is no purge. Other edges change to a voter without the new instance.
+            let has_changed_voter = !voters.contains(node) && body(&response).starts_with("first anonymous");
+            assert!(body(&response) == page || has_changed_voter, "through node {node}: {response}");
         }
-        blog.ask(survivor, "-m 1 -b session=editor").contains("first session=editor")
+        is_up()
     });
-    assert!(pages.iter().all(|(node, page)| body(&blog.ask(*node, "")) == page), "a failover is no purge");
+    assert!(pages.iter().all(|(node, page)| !voters.contains(node) || body(&blog.ask(*node, "")) == page));
 }
 
 #[test]
@@ -115,7 +119,7 @@ fn a_remote_cache_has_no_secrets_and_serves_through_a_cut_and_a_restart() {
     blog.await_state("", "Pages are also cached at elder");
     mesh.await_output("bocage evidence blog", "cached pages and TLS keys");
     blog.await_cached(CHINA, "first");
-    mesh.await_output(&format!("grep -rah 'first anonymous' {abroad}/remote-caches"), "first anonymous");
+    mesh.await_output(&format!("grep -raho 'first anonymous' {abroad}/remote-caches"), "first anonymous");
     let password = mesh.sh("bocage secrets get blog PASSWORD");
     let search = format!("grep -rlaF -e kept-at-home -e rows-at-home -e '{}' {abroad}", password.trim());
     assert_eq!(mesh.tries(&search).out, "");

@@ -72,11 +72,15 @@ impl Entry {
         }
     }
 
-    /// Answers a read that another edge has sent to this node's cache. `None` if it has none.
+    /// Answers a read that another edge has sent to this node's cache. `None` sends it to the next voter.
     pub(crate) async fn answer_diverted(&self, cell: CellId, mut parts: Parts) -> Option<Response<Body>> {
         let host = parts.uri.host()?.trim_end_matches('.').to_ascii_lowercase();
         let route = self.known(&host).filter(|route| route.cell == cell && !self.denylist.borrow().covers(route))?;
         let cache = self.cache_of(&route).filter(|_| matches!(parts.method, Method::GET | Method::HEAD))?;
+        // Edges change voters when the instance moves, and another may still have the page.
+        if !route.targets.iter().any(|target| target.up) && !cache.can_stand_in(&parts) {
+            return None;
+        }
         let trace = headers::trace(&mut parts.headers);
         let admitted = Admitted { host: &host, parts: &parts, trace, upgrade: None, is_resolved: true };
         Some(self.use_cache(&cache, &route, admitted, Body::default(), std::time::Instant::now()).await)

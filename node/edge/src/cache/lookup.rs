@@ -52,6 +52,14 @@ impl AppCache {
         Some(page.render(request, accepts_gzip, now))
     }
 
+    /// Whether it has a page for this request while the app is away.
+    pub(super) fn can_stand_in(&self, request: &Parts) -> bool {
+        let (Ok(key), now) = (self.rules.admit(request, false), self.now()) else { return false };
+        let mut store = lock(&self.store);
+        let page = store.find(&key, &request.headers, accepts_gzip(&request.headers));
+        page.is_some_and(|page| page.serves_on_error(now) || page.serves_while_revalidating(now))
+    }
+
     pub(super) async fn answer(self: &Arc<Self>, key: &str, request: &Parts, origin: Arc<dyn Origin>) -> Answered {
         let accepts_gzip = accepts_gzip(&request.headers);
         Lookup { cache: self, key, request, accepts_gzip, origin }.run().await

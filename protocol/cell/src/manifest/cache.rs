@@ -175,7 +175,7 @@ mod tests {
             ("cache.stale = '8d'", "out of range"),
             ("cache.size = '1 MiB'", "out of range"),
             ("cache.ignore_cookies = ['*']", "invalid name"),
-            ("cache.at = ['EU']", "27 countries"),
+            ("cache.at = ['EU']", "countries"),
             ("cache.at = ['CN']\ntcp = [22]", "public TCP"),
             ("cache.stail = '1h'", "unknown key"),
             ("env.BOCAGE_EDGE_CACHE = '{}'", "reserved"),

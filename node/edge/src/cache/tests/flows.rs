@@ -8,7 +8,7 @@ use bocage_protocol::{
 };
 use futures::future::join_all;
 
-use super::{Fields, Site, response};
+use super::{Fields, Site, request, response};
 use crate::cache::status::{Forwarded, Outcome};
 
 const MINUTE: Fields<'_> = &[("cache-control", "max-age=60"), ("etag", "\"1\"")];
@@ -67,7 +67,9 @@ async fn a_stale_page_is_confirmed_or_stands_in_until_its_time_is_over() {
     }
     assert_eq!(site.waiting(), 1, "one request finds out when the app is back");
     site.answer(response(503, &[], "")).await;
+    assert!(site.cache().can_stand_in(&request("GET", "/", &[])));
     site.skip(600);
+    assert!(!site.cache().can_stand_in(&request("GET", "/", &[])));
     assert_eq!(site.fill("/", &[], response(503, &[], "")).await.status, 503);
 }
 

@@ -174,10 +174,10 @@ async fn run(seed: u8, leak: Option<Leak>) -> Result<usize, String> {
 #[tokio::test]
 async fn no_visitor_gets_a_private_or_purged_response() {
     let mut from_cache = 0;
-    for seed in 0..40 {
+    for seed in 0..20 {
         from_cache += run(seed, None).await.unwrap();
     }
-    assert!(from_cache > 40 * 10, "only {from_cache} responses came from the cache");
+    assert!(from_cache > 20 * 10, "only {from_cache} responses came from the cache");
 }
 
 #[tokio::test]

@@ -33,6 +33,7 @@ fn layout(instances: &str) -> Layout {
         readers: places(instances).into_iter().filter(|it| it.jurisdiction == code("CN")).collect(),
         spares: places("FR/lyon DE/bonn AU/perth BE/ghent"),
         standby: Standby::NotNeeded,
+        cache: None,
     }
 }
 
@@ -101,5 +102,20 @@ fn the_kind_of_app_decides_what_works_without_a_quorum() {
     {
         app.policy.needs = Some(Capabilities::BLOBS | needs);
         check(&app, minority, outcome, "no quorum");
+    }
+}
+
+#[test]
+fn a_remote_cache_keeps_public_pages_up_for_at_most_a_day_alone() {
+    let (mut app, abroad) = (layout("DE/bonn"), Survivors::Inside(code("CN")));
+    for (at, stale_hours, outcome, words) in [
+        ("DE/bonn", 6, Down, "no quorum"),
+        ("CN/wuhan", 0, Down, "until they expire"),
+        ("CN/wuhan", 6, ReadOnly, "only cached public pages are served, for up to 6h"),
+        ("CN/wuhan", 72, ReadOnly, "for up to 24h"),
+    ] {
+        let stale = std::time::Duration::from_hours(stale_hours);
+        app.cache = Some(super::layout::Cached { places: places(at), stale });
+        check(&app, abroad, outcome, words);
     }
 }
