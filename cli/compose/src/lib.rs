@@ -67,7 +67,7 @@ pub struct Project {
     pub name: String,
     /// Without images, and without mounts for `files`.
     pub app: App,
-    /// By service. Several services may have equal sources. A build's context may be a Git URL, to be checked out first.
+    /// By service. Several services may have equal sources. A build's context may be a Git URL.
     pub images: BTreeMap<String, Source>,
     /// From `platform`, as OCI spells it.
     pub architecture: Option<String>,

@@ -139,7 +139,7 @@ pub enum Change {
 
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct Condition {
-    /// `*`, or unquoted tags that are separated by commas, like `none_match`. To a 0.3.0 gateway a list matches nothing.
+    /// `*`, or unquoted tags with commas between, like `none_match`. To a 0.3.0 gateway a list matches nothing.
     #[n(0)]
     pub(crate) matches: Option<String>,
     #[n(1)]

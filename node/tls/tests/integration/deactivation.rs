@@ -16,7 +16,7 @@ const NAMES: [&str; 4] = ["invalid", "late", "pending", "valid"];
 #[derive(Default)]
 struct Ca {
     url: String,
-    /// The size of a request that only reads an authorisation. A larger one has a payload, which can only deactivate it.
+    /// The size of a request that only reads an authorisation. A larger one has a payload, which deactivates it.
     read_bytes: BTreeMap<String, u64>,
     deactivated: Vec<String>,
 }
