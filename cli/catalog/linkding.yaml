@@ -4,6 +4,21 @@ services:
   linkding:
     image: ${LINKDING_IMAGE:-sissbruecker/linkding:1.46.2}
     restart: always
+    command:
+      - python
+      - manage.py
+      - shell
+      - --command
+      - |
+        import os
+        from django.contrib.auth.models import User
+        from django.db import connection
+
+        # At every start, the image would bring back an admin that was renamed or deleted.
+        if User._meta.db_table in connection.introspection.table_names() and User.objects.exists():
+            del os.environ["LD_SUPERUSER_NAME"], os.environ["LD_SUPERUSER_PASSWORD"]
+        connection.close()
+        os.execv("./bootstrap.sh", ["./bootstrap.sh"])
     environment:
       LD_SERVER_HOST: 0.0.0.0
       LD_CSRF_TRUSTED_ORIGINS: ${BOCAGE_URL}

@@ -4,14 +4,25 @@ services:
   miniflux:
     image: ${MINIFLUX_IMAGE:-miniflux/miniflux:2.3.3}
     restart: always
+    command:
+      - sh
+      - -ec
+      - |
+        # At every start, CREATE_ADMIN would bring back an admin that was renamed or deleted.
+        if [ ! -e /state/admin-created ]; then
+          CREATE_ADMIN=1 miniflux -run-cleanup-tasks
+          touch /state/admin-created
+          sync /state/admin-created
+        fi
+        exec env -u ADMIN_PASSWORD miniflux
     environment:
       BASE_URL: ${BOCAGE_URL}
       DATABASE_URL: postgres://miniflux:${DB_PASSWORD}@db/miniflux?sslmode=disable
       TRUSTED_REVERSE_PROXY_NETWORKS: 10.0.0.0/8
       RUN_MIGRATIONS: "1"
-      CREATE_ADMIN: "1"
       ADMIN_USERNAME: admin
       ADMIN_PASSWORD: ${ADMIN_PASSWORD}
+    volumes: ["state:/state"]
     depends_on:
       db: { condition: service_healthy }
 
@@ -32,6 +43,8 @@ services:
       start_period: 10m
 
 volumes:
+  state:
+    x-bocage: { size: 16 MiB }
   database:
     x-bocage: { size: 2 GiB }
 
