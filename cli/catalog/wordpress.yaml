@@ -25,11 +25,12 @@ services:
       WORDPRESS_DB_NAME: wordpress
       WORDPRESS_DB_USER: wordpress
       WORDPRESS_DB_PASSWORD: ${DB_PASSWORD}
-      WORDPRESS_CONFIG_EXTRA: define('WP_HOME', '${BOCAGE_URL}'); define('WP_SITEURL', WP_HOME);
+      WORDPRESS_CONFIG_EXTRA: define('WP_HOME', '${BOCAGE_URL}'); define('WP_SITEURL', WP_HOME); require '/mail.php';
       ADMIN_EMAIL: ${ADMIN_EMAIL:-admin@example.com}
       ADMIN_PASSWORD: ${ADMIN_PASSWORD}
     configs:
       - { source: setup, target: /setup.php }
+      - { source: mail, target: /mail.php }
       - { source: uploads, target: /usr/local/etc/php/conf.d/uploads.ini }
     volumes: ["files:/var/www/html"]
     depends_on:
@@ -67,6 +68,31 @@ configs:
       }
       wp_upgrade();
       if (is_blog_installed()) define('SETUP_DONE', true);
+  # The image has no sendmail. Set SMTP_HOST, SMTP_PORT, SMTP_USER, SMTP_PASSWORD and SMTP_FROM as secrets.
+  mail:
+    content: |
+      <?php
+      require_once ABSPATH . 'wp-includes/plugin.php';
+      add_action('wp_mail_failed', function ($$error) {
+          $$advice = getenv('SMTP_HOST') ? '' : ' Set the secret SMTP_HOST.';
+          error_log('Cannot send mail: ' . $$error->get_error_message() . $$advice);
+      });
+      // Before any plugin, so that a mail plugin's settings win.
+      add_filter('wp_mail_from', function ($$from) {
+          return getenv('SMTP_FROM') && str_starts_with($$from, 'wordpress@') ? getenv('SMTP_FROM') : $$from;
+      }, 0);
+      add_action('phpmailer_init', function ($$mailer) {
+          if (!getenv('SMTP_HOST')) return;
+          $$mailer->isSMTP();
+          $$mailer->Host = getenv('SMTP_HOST');
+          $$mailer->Port = (int) (getenv('SMTP_PORT') ?: 587);
+          $$mailer->Timeout = 30;
+          $$mailer->Username = (string) getenv('SMTP_USER');
+          $$mailer->Password = (string) getenv('SMTP_PASSWORD');
+          $$mailer->SMTPAuth = $$mailer->Username !== '';
+          // A password is sent only over TLS.
+          $$mailer->SMTPSecure = $$mailer->Port === 465 ? 'ssl' : ($$mailer->SMTPAuth ? 'tls' : '');
+      }, 0);
   uploads:
     content: |
       upload_max_filesize = 64M

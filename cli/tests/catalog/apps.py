@@ -8,14 +8,28 @@ from http.client import HTTPConnection, HTTPException
 from typing import Any
 from urllib.parse import urlsplit
 
-from mesh import Mesh, Unavailable
+from mesh import Mesh, Unavailable, eventually
 
 GUESS = "a-strangers-Passphrase-7"
+# Two relays that demand TLS and a password, and a PHP that trusts their certificate.
+RELAYS = """
+x-relay: &relay
+  image: ${MAILPIT_IMAGE}
+  volumes: ["./tls:/tls:ro"]
+x-settings: &settings
+  MP_SMTP_TLS_CERT: /tls/cert.pem
+  MP_SMTP_TLS_KEY: /tls/key.pem
+  MP_SMTP_AUTH: "blog:p@ss/w0rd"
+services:
+  starttls: {<<: *relay, environment: {<<: *settings, MP_SMTP_BIND_ADDR: "0.0.0.0:587", MP_SMTP_REQUIRE_STARTTLS: 1}}
+  tls: {<<: *relay, environment: {<<: *settings, MP_SMTP_BIND_ADDR: "0.0.0.0:465", MP_SMTP_REQUIRE_TLS: 1}}
+  wordpress: {volumes: ["./tls:/tls:ro"], environment: {SSL_CERT_FILE: /tls/cert.pem}}
+"""
 
 
 class App(ABC):
-    # The other images that its compose file names.
-    databases: tuple[str, ...] = ()
+    # Those that its compose file or `check_settings` names.
+    other_images: tuple[str, ...] = ()
 
     def __init__(self, mesh: Mesh, name: str, host: str) -> None:
         self.mesh, self.name, self.host = mesh, name, host
@@ -37,17 +51,26 @@ class App(ABC):
     @abstractmethod
     def read(self) -> list[str]: ...
 
+    def check_settings(self, images: dict[str, str]) -> None:
+        """Checks what only this app's compose file promises. That is in the directory with the app's name."""
+        return
+
 
 class Web(App):
-    def request(self, path: str, body: Any = None, headers: dict[str, str] | None = None) -> tuple[int, str]:
+    def connect(self) -> HTTPConnection:
+        return HTTPConnection(self.mesh.edge, timeout=120)
+
+    def request(
+        self, path: str, body: Any = None, headers: dict[str, str] | None = None, method: str = "POST"
+    ) -> tuple[int, str]:
         """Posts text as a form, and any other body as JSON."""
         kind = "application/x-www-form-urlencoded"
         if body is not None and not isinstance(body, str):
             kind, body = "application/json", json.dumps(body)
-        connection = HTTPConnection(self.mesh.edge, timeout=120)
+        connection = self.connect()
         try:
             headers = {"Host": self.host, "Content-Type": kind} | self.headers | (headers or {})
-            connection.request("GET" if body is None else "POST", path, body, headers)
+            connection.request("GET" if body is None else method, path, body, headers)
             response = connection.getresponse()
             text = response.read().decode()
         except (OSError, HTTPException) as error:
@@ -76,7 +99,7 @@ class Web(App):
 
 
 class WordPress(Web):
-    databases = ("mariadb",)
+    other_images = ("mariadb", "mailpit")
 
     def rejects_strangers(self) -> None:
         form = f"user_name=eve&admin_password={GUESS}&admin_password2={GUESS}&admin_email=eve@example.org"
@@ -99,6 +122,53 @@ class WordPress(Web):
         uploads = [self.request(self.own_path(it["source_url"]))[1] for it in self.api("/?rest_route=/wp/v2/media")]
         titles = [it["title"]["rendered"] for it in self.api("/?rest_route=/wp/v2/posts")]
         return [it for it in titles if it in uploads]
+
+    def check_settings(self, images: dict[str, str]) -> None:
+        """A password reset is mailed once the secrets name a relay."""
+        reset = ("/wp-login.php?action=lostpassword", "user_login=admin")
+        self.anonymously(*reset, 200, "could not be sent")
+        project = self.mesh.home / self.name
+        (project / "tls").mkdir()
+        (project / "compose.override.yaml").write_text(RELAYS)
+        self.mesh.certify(project / "tls/cert.pem", project / "tls/key.pem", "starttls", "tls")
+        self.mesh.cli("deploy", self.name, **images)
+        for relay, port in (("starttls", ""), ("tls", "465")):
+            secrets = f"SMTP_HOST={relay}\nSMTP_PORT={port}\nSMTP_USER=blog\nSMTP_PASSWORD=p@ss/w0rd\n"
+            (self.mesh.home / "smtp.env").write_text(secrets + "SMTP_FROM=blog@example.org\n")
+            self.mesh.cli("secrets", "import", self.name, "smtp.env")
+            eventually(lambda: self.anonymously(*reset, 302))
+            fetch = ("wget", "-qO-", "http://127.0.0.1:8025/api/v1/messages")
+            (message,) = json.loads(self.mesh.cli("exec", self.name, "--service", relay, "--", *fetch))["messages"]
+            assert message["From"]["Address"] == "blog@example.org" and "Password Reset" in message["Subject"], message
+
+
+class Miniflux(Web):
+    other_images = ("postgres",)
+    user = "admin"
+
+    def rejects_strangers(self) -> None:
+        self.anonymously("/v1/users", {"username": "eve", "password": GUESS}, 401)
+
+    def sign_in(self) -> None:
+        self.headers = {"Authorization": "Basic " + base64.b64encode(f"{self.user}:{self.password}".encode()).decode()}
+        assert [it["username"] for it in self.api("/v1/users")] == [self.user]
+
+    def version(self) -> str:
+        return str(self.api("/v1/version")["version"])
+
+    def write(self, note: str) -> None:
+        self.api("/v1/categories", {"title": note})
+
+    def read(self) -> list[str]:
+        return [it["title"] for it in self.api("/v1/categories")]
+
+    def check_settings(self, images: dict[str, str]) -> None:
+        """A renamed administrator stays the only user."""
+        self.user = "ada"
+        status, text = self.request("/v1/users/1", {"username": self.user}, method="PUT")
+        assert status < 300, text
+        self.mesh.cli("restart", self.name)
+        eventually(self.sign_in)
 
 
 class Forgejo(Web):
@@ -129,7 +199,7 @@ class Forgejo(Web):
 
 
 class Ghost(Web):
-    databases = ("mysql",)
+    other_images = ("mysql",)
 
     def rejects_strangers(self) -> None:
         owner = {"name": "Eve", "email": "eve@example.org", "password": GUESS, "blogTitle": "Mine"}
@@ -232,6 +302,7 @@ APPS: dict[str, type[App]] = {
     "mariadb": MariaDb,
     "node-red": NodeRed,
     "forgejo": Forgejo,
+    "miniflux": Miniflux,
     "wordpress": WordPress,
     "ghost": Ghost,
 }

@@ -19,6 +19,7 @@ postgres)
         echo "$POSTGRES_PASSWORD" >/tmp/password
         initdb --no-locale --username="$POSTGRES_USER" --pwfile=/tmp/password
         echo 'host all all all scram-sha-256' >>$PGDATA/pg_hba.conf
+        [ "$POSTGRES_USER" = postgres ] || echo "create database $POSTGRES_USER" | postgres --single postgres
     fi
     exec "$@" -c listen_addresses='*'
     ;;
@@ -49,6 +50,7 @@ docker-ensure-installed.sh)
     [ -s wp-config.php ] || cat >wp-config.php <<'END'
 <?php
 foreach (['HOST', 'NAME', 'USER', 'PASSWORD'] as $key) define("DB_$key", getenv("WORDPRESS_DB_$key"));
+if (($_SERVER['HTTP_X_FORWARDED_PROTO'] ?? '') === 'https') $_SERVER['HTTPS'] = 'on';
 eval(getenv('WORDPRESS_CONFIG_EXTRA'));
 $table_prefix = 'wp_';
 require_once ABSPATH . 'wp-settings.php';

@@ -54,6 +54,13 @@ class Mesh:
     def json(self, *arguments: str, **env: str) -> Any:
         return json.loads(self.cli("--output=json", *arguments, **env))
 
+    def certify(self, certificate: Path, key: Path, *names: str) -> None:
+        """Writes a self-signed certificate."""
+        subject = ("-subj", f"/CN={names[0]}", "-addext", "subjectAltName=" + ",".join(f"DNS:{it}" for it in names))
+        self.run(
+            "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, "-out", certificate, "-keyout", key
+        )
+
     def await_replicas(self, app: str) -> None:
         def attempt() -> None:
             replicas = self.json("volumes", "list", app)["replicas"]

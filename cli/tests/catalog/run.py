@@ -2,7 +2,7 @@
 """run.py BINARY IMAGE_CACHE [APP...]: runs catalogue apps through a node's loss, a restore and an upgrade.
 
 The compose files are the catalogue's own, and `image` builds stand-ins for their images. Needs root, the runner's
-tools, garage, git, umoci, busybox, mmdebstrap, micromamba and npm.
+tools, garage, git, openssl, umoci, busybox, mmdebstrap, micromamba and npm.
 """
 
 import ctypes
@@ -19,6 +19,8 @@ from mesh import Mesh, eventually, running
 VERSIONS = {
     "forgejo": ("1.25.4", "1.25.5"),
     "ghost": ("6.57.1", "6.60.0"),
+    "mailpit": ("1.30.1", "1.30.1"),
+    "miniflux": ("2.2.6", "2.2.6"),
     "mysql": ("8.4.2", "8.4.2"),
     "node-red": ("4.1.13", "5.0.4"),
     "postgres": ("18.4", "18.6"),
@@ -40,15 +42,25 @@ def upstream(version: str) -> str:
     return version.split(":")[-1].split("+")[0].split("-")[0]
 
 
+def stand_in(cache: Path, image: str, step: int) -> str:
+    """Builds the older or the newer version, and returns its reference."""
+    version = versions(image)[step]
+    layout = cache / f"{image}-{upstream(version)}"
+    subprocess.run([Path(__file__).with_name("image"), layout, image, version], check=True)
+    return f"oci:{layout}:latest"
+
+
 def build(cache: Path, name: str, step: int) -> dict[str, str]:
     """The variables that select an app's older or newer images."""
-    variables = {}
-    for image in (name, *APPS[name].databases):
-        version = versions(image)[step]
-        layout = cache / f"{image}-{upstream(version)}"
-        subprocess.run([Path(__file__).with_name("image"), layout, image, version], check=True)
-        variables[image.upper().replace("-", "_") + "_IMAGE"] = f"oci:{layout}:latest"
-    return variables
+    images = (name, *APPS[name].other_images)
+    return {image.upper().replace("-", "_") + "_IMAGE": stand_in(cache, image, step) for image in images}
+
+
+def isolate() -> None:
+    """From here on, nothing can reach another machine."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+        sys.exit("cannot create a network namespace: run this as root")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 def trial(mesh: Mesh, name: str, old: dict[str, str], new: dict[str, str]) -> None:
@@ -89,15 +101,13 @@ def trial(mesh: Mesh, name: str, old: dict[str, str], new: dict[str, str]) -> No
     mesh.cli("deploy", name, **new)
     check(app, "upgraded", after, {"note1", "note2", "note3"})
     app.write("note4")
+    app.check_settings(new)
 
 
 def main() -> None:
     binary, cache = (Path(it).resolve() for it in sys.argv[1:3])
     images = {name: (build(cache, name, 0), build(cache, name, 1)) for name in sys.argv[3:] or APPS}
-    # From here on, nothing can reach another machine.
-    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
-        sys.exit("cannot create a network namespace: run this as root")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    isolate()
     failed = 0
     for name, (old, new) in images.items():
         with running(binary) as mesh:
