@@ -52,11 +52,19 @@ pub fn table(services: &[Service]) -> String {
 
 /// One for each service and kind, however many instances it applies to.
 pub fn warnings(services: &[Service]) -> Vec<String> {
-    let (mut checks, mut writes) = (BTreeMap::new(), BTreeMap::new());
+    let (mut checks, mut writes, mut inits) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for Service { report, .. } in services {
         let name = &report.status.name;
         if let Some(cause) = &report.unhealthy {
             checks.insert(name, format!("service {name} is running, but {cause}\nSee why: bocage logs APP"));
+        }
+        if report.lacks_init {
+            let text = format!(
+                "service {name} runs without `init`, because its node has no init program. It may ignore its stop \
+                 signal and collect zombies.\n\
+                 Ask the node's operator to install tini, or put one in the image's entrypoint."
+            );
+            inits.insert(name, text);
         }
         if let Some(written) = &report.outside_volumes {
             let place = written.directory.as_ref().map(|it| format!(", mostly in {it}")).unwrap_or_default();
@@ -68,5 +76,5 @@ pub fn warnings(services: &[Service]) -> Vec<String> {
             writes.insert(name, text);
         }
     }
-    checks.values().chain(writes.values()).map(|text| say::printable(text)).collect()
+    checks.values().chain(inits.values()).chain(writes.values()).map(|text| say::printable(text)).collect()
 }

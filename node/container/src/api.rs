@@ -135,6 +135,12 @@ pub struct PodReport {
     /// The services that have made way for an update.
     #[serde(default)]
     pub displaced: std::collections::BTreeSet<String>,
+    /// The private services whose last run completed, and which only their restart policy runs again.
+    #[serde(default)]
+    pub repeating: std::collections::BTreeSet<String>,
+    /// The services that run without the init process that they ask for.
+    #[serde(default)]
+    pub without_init: std::collections::BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

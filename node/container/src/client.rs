@@ -173,6 +173,7 @@ impl Client {
         let service = |status: ServiceStatus| {
             fill!(ServiceReport {
                 unhealthy: report.unhealthy.remove(&status.name),
+                lacks_init: report.without_init.contains(&status.name),
                 outside_volumes: written.remove(&status.name),
                 status,
             })

@@ -14,6 +14,9 @@ pub struct ServiceReport {
     pub unhealthy: Option<String>,
     /// Present if it has written much there.
     pub outside_volumes: Option<ScratchUse>,
+    /// It asks for an init process, and its node has no program for that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_init: bool,
 }
 
 /// What a service has written outside volumes, without temporary files, caches and logs.

@@ -75,7 +75,8 @@ fn of_containers(containers: &Containers, known: &mut Option<Counts>) -> Option<
             let now = (service.restarts.saturating_add(is_down.into()), memory.count);
             let before = known.as_ref().map_or(now, |known| known.get(&key).copied().unwrap_or_default());
             let exhausted = (now.1 > before.1).then_some(memory.limit_bytes);
-            let error = service.last_exit.as_deref().filter(|_| now.0 > before.0);
+            let has_crashed = now.0 > before.0 && !pod.repeating.contains(&service.name);
+            let error = service.last_exit.as_deref().filter(|_| has_crashed);
             if let Some(error) = error.or(exhausted.map(|_| "ran out of memory")) {
                 crashes.push(Crash { cell, service: Some(service.name.clone()), error: error.into(), exhausted });
             }

@@ -54,6 +54,9 @@ pub(crate) const STAGE: &str = "/dev/shm";
 /// Lines for the log, by service, about settings that do not apply in full.
 type Notes = Vec<(usize, String)>;
 
+/// The one note that the pod also reports.
+pub(crate) const NO_INIT: &str = "`init` has no effect, because this node's operator has not installed tini";
+
 /// By number.
 type Plans = Mutex<BTreeMap<usize, Arc<Plan>>>;
 

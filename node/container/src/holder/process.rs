@@ -65,9 +65,7 @@ pub(super) fn stage_init(plan: &Plan) -> io::Result<Notes> {
     if let Some(program) = users.clone().next().and_then(|_| probe::init()) {
         return fs::copy(program, staged("init")).map(|_| Notes::new());
     }
-    Ok(users
-        .map(|it| (it, "`init` has no effect, because this node's operator has not installed tini".into()))
-        .collect())
+    Ok(users.map(|it| (it, super::NO_INIT.into())).collect())
 }
 
 fn runtime(plan: &Plan) -> Command {

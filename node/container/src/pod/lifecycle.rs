@@ -122,9 +122,7 @@ async fn found(
     let (holder, child) = Holder::spawn(&pod.name, &plan).await.or_cannot("start the pod")?;
     resources.holder = Some(child);
     apply_limits(&plan, plan.pool_bytes())?;
-    for (service, note) in holder.prepare(&plan).await? {
-        pod.log.note(service, &note);
-    }
+    pod.take_notes(holder.prepare(&plan).await?);
     *pod.base.filter.lock().await = Filter::of(&plan);
     if runner.mode == Mode::Root {
         let (device, pod) = (holder.scratch_device().await?, pod.name.clone());
@@ -166,9 +164,7 @@ async fn join(
     let sandbox = taken.sandbox.insert(sandbox(pod, plan, holder, old.lease.clone(), Arc::downgrade(&old)));
     apply_limits(&sandbox.plan, pool_bytes)?;
     sandbox.lease.held().await;
-    for (service, note) in sandbox.holder.add(&sandbox.plan).await? {
-        pod.log.note(service, &note);
-    }
+    pod.take_notes(sandbox.holder.add(&sandbox.plan).await?);
     pod.base.add_member(outbound::start(sandbox, &runner.config).await?);
     pod.base.route().await?;
     old.appoint(sandbox)

@@ -92,6 +92,10 @@ struct Progress {
     /// Why its health check fails, while it is left running.
     unhealthy: Option<String>,
     was_healthy: bool,
+    /// Its last run did its work and exited with status 0. Only its restart policy runs it again.
+    repeats: bool,
+    /// It asks for an init process, and this machine has no program for that.
+    lacks_init: bool,
     /// It takes the connections to the service's address, and its old self no longer does.
     is_open: bool,
     displacement: Option<Displacement>,
@@ -167,7 +171,11 @@ impl Pod {
             let usage = sandbox.as_ref().filter(|_| runs).map(|it| it.plan.cgroups.usage(&it.plan.cgroup(index)));
             ServiceStatus {
                 name: it.name,
-                state: it.state,
+                state: if it.repeats && it.state == ServiceState::Restarting {
+                    ServiceState::Completed
+                } else {
+                    it.state
+                },
                 restarts: it.restarts,
                 last_exit: it.last_exit,
                 memory_bytes: usage.map_or(0, |usage| usage.memory_bytes),
@@ -179,6 +187,8 @@ impl Pod {
         let out_of_memory = services.iter().filter_map(|it| Some((it.name.clone(), it.out_of_memory?))).collect();
         let unhealthy = services.iter().filter_map(|it| Some((it.name.clone(), it.unhealthy.clone()?))).collect();
         let displaced = services.iter().filter(|it| it.displacement.is_some()).map(|it| it.name.clone()).collect();
+        let repeating = services.iter().filter(|it| it.repeats).map(|it| it.name.clone()).collect();
+        let without_init = services.iter().filter(|it| it.lacks_init).map(|it| it.name.clone()).collect();
         let disk_io = |index| Some(sandbox.as_ref()?.plan.cgroups.disk_io(&sandbox.as_ref()?.plan.cgroup(index)));
         let disk_io: Vec<_> =
             services.iter().enumerate().filter_map(|(index, it)| Some((it.name.clone(), disk_io(index)?))).collect();
@@ -194,8 +204,20 @@ impl Pod {
             written_bytes_by_service,
             read_bytes_by_service,
             displaced,
+            repeating,
+            without_init,
             is_stopping: self.stop.is_cancelled(),
             may_recover: self.may_recover(),
+        }
+    }
+
+    /// Logs where the holder could not follow the app's settings.
+    fn take_notes(&self, notes: Vec<(usize, String)>) {
+        for (service, note) in notes {
+            self.log.note(service, &note);
+            if note == crate::holder::NO_INIT {
+                self.state.send_modify(|state| state.services[service].lacks_init = true);
+            }
         }
     }
 

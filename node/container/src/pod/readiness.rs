@@ -52,7 +52,7 @@ pub(super) async fn decide(sandbox: &Sandbox) {
 }
 
 fn is_up(service: &Progress) -> bool {
-    matches!(service.state, Running | Completed)
+    matches!(service.state, Running | Completed) || service.repeats
 }
 
 fn any_runs(state: &State) -> bool {

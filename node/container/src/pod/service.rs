@@ -119,8 +119,13 @@ impl<'a> Supervisor<'a> {
             *current = self.inherit(awaited).await.map(|run| self.adopt(run));
             *inheritance = None;
         }
+        let mut is_returning = false;
         loop {
             let running = async {
+                // A dependency may never come back, so the next update must be able to displace it meanwhile.
+                if is_returning {
+                    self.await_dependencies().await?;
+                }
                 if !self.pod.progress(self.index).has_ended() {
                     self.keep_running(current).await?;
                 }
@@ -132,7 +137,7 @@ impl<'a> Supervisor<'a> {
                 failed = running => return failed,
             }
             self.make_way(current).await;
-            self.await_dependencies().await?;
+            is_returning = true;
         }
     }
 
@@ -155,7 +160,7 @@ impl<'a> Supervisor<'a> {
             };
             *current = None;
             let again = self.record(&exit);
-            if !self.pod.is_ready() {
+            if !self.pod.is_ready() && !self.pod.progress(self.index).repeats {
                 if let Err(error) = self.check_start(&exit, again, &mut crashes).await {
                     self.tolerate(error, again).await?;
                 }
@@ -179,14 +184,28 @@ impl<'a> Supervisor<'a> {
     /// Returns whether the restart policy asks for another run.
     fn record(&self, exit: &Exit) -> bool {
         let usage = self.sandbox.plan.cgroups.usage(&self.sandbox.plan.cgroup(self.index));
+        let again = self.restarts_after(exit.success);
+        let repeats = again && exit.success && self.may_repeat();
         self.update(|it| {
             it.state = Restarting;
+            it.repeats = repeats;
             it.unhealthy = None;
             it.earlier_cpu_micros += usage.cpu_micros;
             it.last_exit = Some(exit.cause.clone());
             it.obstacle = Some(format!("it {}\n{}", exit.cause, exit.advice()));
         });
-        self.restarts_after(exit.success)
+        again
+    }
+
+    /// Whether it may be a helper of a service that keeps running, so that an exit with status 0 is no crash. Compose
+    /// files often give `restart: always` to all services. It still applies, because some use it to repeat a task.
+    fn may_repeat(&self) -> bool {
+        let is_awaited = self.awaited().is_some() || self.dependents().iter().any(|it| it.1 == Condition::Healthy);
+        let state = self.pod.state.borrow();
+        let mut others = state.services.iter().filter(|it| it.name != self.service.name);
+        !is_awaited
+            && self.sandbox.ingress_port(self.index).is_none()
+            && others.any(|it| !it.repeats && !it.has_ended())
     }
 
     pub(super) fn restarts_after(&self, success: bool) -> bool {

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::service::{Run, Supervisor};
 use super::{Displacement, Pod, Progress, Sandbox, State, health};
-use crate::ServiceState::{Completed, Failed, Running, Starting, Stopped, Waiting};
+use crate::ServiceState::{Completed, Failed, Restarting, Running, Starting, Stopped, Waiting};
 use crate::{PodSpec, Result, Update};
 
 /// Delivers a kept service's process, if it has one at that moment.
@@ -75,8 +75,18 @@ impl Sandbox {
                 displaced.extend(service.displacement.take().map(|_| index));
             }
         });
-        let is_back =
-            |state: &State| displaced.iter().all(|it| !matches!(state.services[*it].state, Waiting | Starting));
+        // An old service may crash on data that the failed release has changed. Its dependents then wait for ever.
+        let is_held_up = |state: &State, service: &Progress| {
+            let needed = self.plan.launch.app.dependencies_of(&service.name);
+            state.services.iter().any(|it| needed.contains(&*it.name) && matches!(it.state, Restarting | Failed))
+        };
+        let is_back = |state: &State| {
+            displaced.iter().map(|it| &state.services[*it]).all(|it| match it.state {
+                Waiting => is_held_up(state, it),
+                Starting => false,
+                Running | Restarting | Completed | Failed | Stopped => true,
+            })
+        };
         let patience = health::start_timeout(&self.plan.launch.app);
         pod.stop.run_until_cancelled(tokio::time::timeout(patience, pod.until(is_back))).await;
     }
@@ -173,8 +183,8 @@ impl Supervisor<'_> {
 impl Progress {
     /// Restarts and exits stay with the pod in which they were reported.
     fn follow(&mut self, theirs: Self) {
-        let Self { state, earlier_cpu_micros, obstacle, unhealthy, was_healthy, .. } = theirs;
-        *self = Self { state, earlier_cpu_micros, obstacle, unhealthy, was_healthy, ..std::mem::take(self) };
+        let Self { state, earlier_cpu_micros, obstacle, unhealthy, was_healthy, repeats, .. } = theirs;
+        *self = Self { state, earlier_cpu_micros, obstacle, unhealthy, was_healthy, repeats, ..std::mem::take(self) };
     }
 
     pub(super) fn has_ended(&self) -> bool {

@@ -52,6 +52,26 @@ async fn a_failed_start_names_its_cause() {
 }
 
 #[tokio::test]
+async fn a_helper_that_exits_with_status_0_has_completed_and_is_run_again() {
+    let runner = Runner::new().await;
+    let always = |name, script| Service { restart: Restart::Always, ..service(name, script) };
+    runner.start(launch("p", [always("web", SERVE), always("helper", "true")])).await;
+    eventually("it has completed twice", async || {
+        let report = runner.client.report().await.unwrap().remove(0);
+        let helper = &report.status.services[1];
+        helper.state == ServiceState::Completed && helper.restarts > 0 && report.repeating.contains("helper")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_service_that_exits_with_status_0_and_helps_none_fails_the_start() {
+    let runner = Runner::new().await;
+    let worker = Service { restart: Restart::Always, ..service("worker", "true") };
+    assert_has(&runner.client.start(launch("p", [worker])).await.unwrap_err().message, &["status 0", "foreground"]);
+}
+
+#[tokio::test]
 async fn a_timeout_says_what_was_missing() {
     let mut cases: [(_, &[_]); _] = [
         (web("p", "httpd -f -p 8080"), &["not listen on port 80", "port to 8080"]),

@@ -22,7 +22,7 @@ use tokio::net::UnixStream;
 pub(crate) const OWNER: &str = "tenant";
 pub(crate) const SERVE: &str = "exec httpd -f -vv -p 80 -h /www";
 pub(crate) const IDLE: &str = "exec sleep 600";
-const PATIENCE: Duration = Duration::from_mins(1);
+pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bocage-test-runner");
 
 pub(crate) static BASE: LazyLock<(Layer, Vec<u8>)> = LazyLock::new(|| {
@@ -96,12 +96,26 @@ impl Runner {
 
     /// With `subids` it runs as `nobody`, and sees that text as `/etc/subuid` and `/etc/subgid`.
     pub(crate) async fn with(option: &str, subids: Option<&str>) -> Self {
+        Self::launched(r#"exec "$0" "$@""#.into(), option, subids).await
+    }
+
+    /// These programs are hidden in its mount namespace.
+    pub(crate) async fn without(programs: &str) -> Self {
+        let launcher = format!(
+            r#"for file in $(PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin which -a {programs}); do
+                mount --bind /dev/null "$file"
+            done
+            exec "$0" "$@""#
+        );
+        Self::launched(launcher, "", None).await
+    }
+
+    async fn launched(mut launcher: String, option: &str, subids: Option<&str>) -> Self {
         unshare(CloneFlags::CLONE_NEWNET).expect("these tests need root");
         host("ip link set lo up");
         let temporary = tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o700)).tempdir().unwrap();
         let dir = temporary.path().join("deep, and: odd ".repeat(8));
         fs::create_dir(&dir).unwrap();
-        let mut launcher = r#"exec "$0" "$@""#.to_owned();
         if let Some(subids) = subids {
             fs::write(dir.join("subids"), subids).unwrap();
             for path in [temporary.path(), &dir] {

@@ -45,6 +45,15 @@ async fn init_reaps_orphans_and_forwards_signals() {
     eventually("it is reaped", async || runner.sh("p", "ps -o ppid | grep -cx ' *1'").await == "1").await;
     runner.sh("p", "kill 1").await;
     runner.expect_log("p", "status 143").await;
+    assert!(runner.client.report().await.unwrap()[0].without_init.is_empty());
+}
+
+#[tokio::test]
+async fn a_missing_init_program_is_reported() {
+    let runner = Runner::without("tini-static docker-init catatonit").await;
+    runner.start_with(web("p", SERVE), json!({ "services": { "web": { "init": true } } })).await;
+    assert_eq!(runner.client.report().await.unwrap()[0].without_init, ["web".to_owned()].into());
+    assert!(runner.client.services("p").await.unwrap()[0].lacks_init);
 }
 
 #[tokio::test]

@@ -145,6 +145,28 @@ async fn services_that_made_way_return_if_the_update_fails_or_is_stopped() {
 }
 
 #[tokio::test]
+async fn an_update_that_leaves_data_which_the_old_release_rejects_fails_promptly_and_can_be_repeated() {
+    let runner = Runner::new().await;
+    let release = |pod, script: &str| {
+        let mut web = service("web", script);
+        web.mounts.push(mount(MountSource::Volume("data".into()), "/data"));
+        let cron =
+            Service { depends_on: after("web", Condition::Healthy), ..service("cron", &format!("{IDLE} #{pod}")) };
+        let mut launch = Launch { volumes: Some("key".into()), ..launch(pod, [web, cron]) };
+        launch.app.start_timeout_ms = 3_600_000;
+        PodSpec::from(launch)
+    };
+    runner.client.launch(release("old", &format!("[ -e /data/migrated ] && exit 1; {SERVE}"))).await.unwrap();
+    let mut failing = updating("old", false, release("new", "touch /data/migrated; exit 2"));
+    failing.launch.app.services[0].restart = Restart::Never;
+    let failed = tokio::time::timeout(PATIENCE, runner.client.launch(failing)).await.expect("it waits for cron");
+    assert_has(&failed.unwrap_err().message, &["service \"web\"", "status 2"]);
+    let fixed = runner.client.launch(updating("old", false, release("fixed", SERVE)));
+    tokio::time::timeout(PATIENCE, fixed).await.expect("it waits for the old cron").unwrap();
+    assert_eq!(runner.get("fixed").await, "hello");
+}
+
+#[tokio::test]
 async fn services_come_and_go_beside_one_that_stays() {
     let runner = Runner::new().await;
     runner.client.launch(shop("old", "1", "1")).await.unwrap();

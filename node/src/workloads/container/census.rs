@@ -44,7 +44,7 @@ impl Census {
         for (name, now) in pods.iter().flatten() {
             let before = self.pods.as_ref().and_then(|it| it.get(name)).filter(|it| it.status.ready);
             for (old, new) in before.iter().flat_map(|it| &it.status.services).zip(&now.status.services) {
-                if new.restarts > old.restarts {
+                if new.restarts > old.restarts && !now.repeating.contains(&new.name) {
                     self.restarts.entry(name.clone()).or_default().push((new.name.clone(), asked));
                 }
             }
@@ -62,6 +62,14 @@ impl Census {
         Some(Trouble::new(Severity::Degraded, &format!("service {name} keeps restarting")))
     }
 
+    /// Nothing has failed yet, so any other trouble comes first.
+    pub(super) fn missing_init(&self, pod: &str) -> Option<Trouble> {
+        let name = self.pods.as_ref()?.get(pod)?.without_init.first()?;
+        let detail =
+            format!("service {name} runs without `init` until its node's operator installs tini and it restarts");
+        Some(Trouble::new(Severity::Degraded, &detail))
+    }
+
     /// `public` is the service that takes the pod's requests.
     pub(super) fn trouble(&self, pod: &str, created: Instant, public: Option<&str>) -> Option<Trouble> {
         match self.pods.as_ref().map(|pods| pods.get(pod)) {
@@ -75,6 +83,9 @@ impl Census {
                 let may_recover = report.may_recover && self.crash_loop(pod).is_none();
                 let mut services = report.status.services.clone();
                 services.retain(|service| !report.displaced.contains(&service.name));
+                services.retain(|service| {
+                    service.state == ServiceState::Running || !report.repeating.contains(&service.name)
+                });
                 let of_states = of_services(&services, public, may_recover);
                 let unhealthy =
                     report.unhealthy.keys().next().map(|name| format!("service {name} fails its health check"));
@@ -133,6 +144,43 @@ mod tests {
             census.update(created + Duration::from_secs(second), serde_json::from_value(pods).unwrap());
             assert_eq!(census.trouble("a", created, None).is_some(), expected, "second {second}");
         }
+    }
+
+    #[test]
+    fn a_helper_that_completes_again_and_again_is_no_trouble() {
+        for (repeating, is_trouble) in [(&["helper"][..], false), (&[], true)] {
+            let (mut census, created) = (Census::new(), Instant::now());
+            for (restarts, state) in [(1, "completed"), (2, "starting"), (3, "completed"), (4, "starting")] {
+                let services = [("web", "running", 0), ("helper", state, restarts)].map(|(name, state, restarts)| {
+                    serde_json::json!({
+                        "name": name, "state": state, "restarts": restarts, "memory_bytes": 0, "cpu_micros": 0
+                    })
+                });
+                let pod = serde_json::json!({
+                    "pod": "a", "label": "", "ready": true, "services": services, "repeating": repeating
+                });
+                census.update(
+                    created + POLL * restarts,
+                    serde_json::from_value(serde_json::json!({ "a": pod })).unwrap(),
+                );
+            }
+            assert_eq!(census.trouble("a", created, Some("web")).is_some(), is_trouble);
+        }
+    }
+
+    #[test]
+    fn a_service_without_its_init_degrades_the_app() {
+        let mut census = Census::new();
+        let pods = serde_json::json!({
+            "a": { "pod": "a", "label": "", "ready": true, "services": [], "without_init": ["cron"] },
+            "b": { "pod": "b", "label": "", "ready": true, "services": [] },
+        });
+        census.update(Instant::now(), serde_json::from_value(pods).unwrap());
+        let trouble = census.missing_init("a").unwrap();
+        assert!(
+            trouble.severity == Severity::Degraded && trouble.detail.starts_with("service cron runs without `init`")
+        );
+        assert_eq!(census.missing_init("b"), None);
     }
 
     #[test]

@@ -205,11 +205,12 @@ impl Running for Pod {
 
     fn trouble(&self) -> Option<Trouble> {
         let public = self.label.ingress.as_ref().map(|it| &it.service[..]);
-        match (self.census.borrow().trouble(&self.name, self.created, public), self.exposure.trouble()) {
+        let census = self.census.borrow();
+        match (census.trouble(&self.name, self.created, public), self.exposure.trouble()) {
             (Some(cause), Some(effect)) if cause.severity == Severity::Degraded => {
                 Some(Trouble::new(effect.severity, &cause.detail))
             }
-            (of_services, of_ports) => of_services.or(of_ports),
+            (of_services, of_ports) => of_services.or(of_ports).or_else(|| census.missing_init(&self.name)),
         }
     }
 
