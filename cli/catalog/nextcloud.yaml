@@ -22,9 +22,12 @@ services:
       NEXTCLOUD_ADMIN_PASSWORD: ${ADMIN_PASSWORD}
       NEXTCLOUD_TRUSTED_DOMAINS: ${BOCAGE_HOST}
       OVERWRITECLIURL: ${BOCAGE_URL}
+    configs:
+      - { source: upgrade, target: /docker-entrypoint-hooks.d/before-starting/upgrade.sh, mode: 0755 }
     volumes: ["files:/var/www/html"]
     healthcheck:
-      test: [CMD, curl, -fsS, "http://localhost/status.php"]
+      # This page answers 200 even after a failed upgrade.
+      test: curl -fsS http://localhost/status.php | grep '"installed":true' | grep '"needsDbUpgrade":false'
       interval: 10s
       start_period: 10m
     depends_on:
@@ -59,6 +62,18 @@ services:
       interval: 10s
       start_period: 10m
 
+configs:
+  # The image tries an upgrade once, and then starts as if it had succeeded.
+  upgrade:
+    content: |
+      #!/bin/sh -e
+      cd /var/www/html
+      if php occ status --output=json | grep -q '"needsDbUpgrade":true'; then
+        php occ upgrade
+        # The failed attempt left it on.
+        php occ maintenance:mode --off
+      fi
+
 volumes:
   files:
     x-bocage: { size: 10 GiB }
@@ -69,6 +84,8 @@ x-bocage:
   public: nextcloud:80
   memory: 2g
   start_timeout: 10m
+  # Nextcloud sends nothing while it joins the chunks of a large upload.
+  http: { idle_timeout: 1h }
   secrets:
     ADMIN_PASSWORD: generate
     DB_PASSWORD: generate
