@@ -22,7 +22,7 @@ use super::{
     Package,
     clone::Checkout,
     compose, single,
-    source::build_input::BuildInput,
+    source::{Code, build_input::BuildInput, procfile::Procfile},
     split::{Piece, Split},
     tier_files,
 };
@@ -101,6 +101,9 @@ impl Draft {
                 let project = &compose.project;
                 (self.app, self.options, secrets) =
                     (project.app.clone(), project.options.clone(), project.secrets.clone());
+                if self.app.release_command.is_none() {
+                    warn_of_release_lines(&self.images);
+                }
             }
         }
         if let Some(release) = &mut self.app.release_command
@@ -132,6 +135,20 @@ impl Draft {
             app.ingress = Some(bocage_workload::Ingress { service, port, http2: false });
         }
         app
+    }
+}
+
+/// A compose app has one release command for all its services, so no service's Procfile can set it.
+fn warn_of_release_lines(images: &BTreeMap<String, Source>) {
+    for (service, source) in images {
+        if let Source::Build(Build { context, dockerfile: None, .. }) = source
+            && !Code(context).has_dockerfile()
+            && Procfile::read(context).is_ok_and(|procfile| procfile.release().is_some())
+        {
+            crate::say::warning(format!(
+                "service {service} does not run its Procfile's release line: copy it to x-bocage.release_command"
+            ));
+        }
     }
 }
 

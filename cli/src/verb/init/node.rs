@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::existing::{Recipe, command, copy_and_install, pinned, render, run_with_variables, version};
 
 const TEMPLATE: &str = include_str!("../../../templates/docker/node");
-/// Without it SvelteKit assumes HTTPS, and rejects forms as cross-site on a mesh that serves plain HTTP.
+/// Without it the server assumes HTTPS, and rejects forms as cross-site on a mesh that serves plain HTTP.
 const SVELTEKIT: &str = "ENV PROTOCOL_HEADER=x-forwarded-proto";
 
 pub(super) struct Tools {
