@@ -1,0 +1,3 @@
+<?php
+
+return ['default' => env('LOG_CHANNEL'), 'channels' => ['stderr' => ['driver' => 'errorlog']]];

@@ -1,0 +1,4 @@
+export default defineNuxtConfig({
+  telemetry: false,
+  runtimeConfig: { public: { file: "", manifest: "" } },
+});
