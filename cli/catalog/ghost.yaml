@@ -16,6 +16,8 @@ services:
       logging__transports: '["stdout"]'
       # This emails a code at sign-in. Turn it on once you have added Ghost's mail__ settings.
       security__staffDeviceVerification: "false"
+      # The seconds for which x-bocage.cache and browsers keep a page. Ghost's default is 0.
+      # caching__frontend__maxAge: "30"
       ADMIN_EMAIL: ${ADMIN_EMAIL:-admin@example.com}
       ADMIN_PASSWORD: ${ADMIN_PASSWORD}
     configs:
@@ -102,6 +104,10 @@ x-bocage:
   public: ghost:2368
   memory: 1536m
   start_timeout: 10m
+  # Serves anonymous visitors from the edge, also during a failover. Set caching__frontend__maxAge too.
+  # cache:
+  #   exclude: [/ghost, /members]
+  #   stale: 6h
   secrets:
     ADMIN_PASSWORD: generate
     DB_PASSWORD: generate

@@ -108,6 +108,11 @@ x-bocage:
   public: wordpress:80
   memory: 1g
   start_timeout: 10m
+  # Serves anonymous visitors from the edge, also during a failover. They see an edit up to 30 s later.
+  # cache:
+  #   paths: { /: 30s, /wp-content: 1h, /wp-includes: 1h }
+  #   exclude: [/wp-admin, /wp-login.php, /wp-cron.php]
+  #   stale: 6h
   secrets:
     ADMIN_PASSWORD: generate
     DB_PASSWORD: generate
