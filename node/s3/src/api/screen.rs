@@ -82,8 +82,12 @@ pub(super) fn for_s3s(request: &Parsed, document: Vec<u8>) -> Result<s3s::HttpRe
         // HTTP ignores a range or a date that it cannot parse, and S3 a range with several parts.
         "range" => dto::Range::parse(value).is_ok(),
         "if-modified-since" => dto::Timestamp::parse(dto::TimestampFormat::HttpDate, value).is_ok(),
-        "x-amz-tagging" | "x-amz-website-redirect-location" => false,
-        "if-match" | "if-none-match" | "x-amz-copy-source-if-match" | "x-amz-copy-source-if-none-match" => false,
+        "x-amz-tagging"
+        | "x-amz-website-redirect-location"
+        | "if-match"
+        | "if-none-match"
+        | "x-amz-copy-source-if-match"
+        | "x-amz-copy-source-if-none-match" => false,
         name => name.starts_with("x-amz-") || name.starts_with("if-"),
     });
     let head =
