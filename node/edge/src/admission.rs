@@ -87,6 +87,10 @@ pub(super) fn admit<'a>(
     headers::sanitise(&mut parts.headers);
     // The edge itself sends 100 Continue, when the body is first read.
     parts.headers.remove(header::EXPECT);
+    // Later hops use another version, and compression must know of this one.
+    if parts.version == Version::HTTP_10 {
+        parts.headers.append(header::VIA, HeaderValue::from_static("1.0 bocage"));
+    }
     let (client, mut scheme) = proxy::identify(&mut parts.headers, &visitor.peer, &host.text, trusted);
     if parts.extensions.get::<Secured>().is_some() {
         scheme = Scheme::HTTPS;
