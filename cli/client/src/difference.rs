@@ -53,6 +53,13 @@ pub fn of_tiers(old: Vec<(String, Policy)>, new: Vec<(String, Policy)>) -> Vec<D
     old.compare(&new)
 }
 
+/// The countries in which a release with the environment `new` starts to cache. It completes "this deploy".
+pub fn new_caches(old: &[(String, String)], new: &[(String, String)]) -> Option<String> {
+    let [old, new] = [old, new].map(|env| CacheSettings::of(env).map(|settings| settings.at).unwrap_or_default());
+    let added = list(new.iter().filter(|country| !old.contains(country)));
+    (!added.is_empty()).then(|| format!("lets a cache in {added} decrypt nearby visitors' traffic, passwords too"))
+}
+
 /// How `new` lets data go where `old` did not. Each completes "this deploy".
 pub fn widenings(old: &Policy, new: &Policy) -> Vec<String> {
     let mut found = Vec::new();
@@ -270,6 +277,13 @@ mod tests {
         ] {
             assert_eq!(widenings(&release(old).policy, &release(new).policy).concat(), expected, "{old} to {new}");
         }
+    }
+
+    #[test]
+    fn only_a_further_country_for_a_cache_counts() {
+        let added = |old, new| new_caches(&release(old).env, &release(new).env);
+        assert!(added("cache.at = ['CN']", "cache.at = ['CN', 'US']").unwrap().starts_with("lets a cache in US "));
+        assert_eq!((added("cache.at = ['CN']", "[cache]"), added("", "[cache]")), (None, None));
     }
 
     #[test]

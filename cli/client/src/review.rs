@@ -77,6 +77,7 @@ impl Review {
         let new = project.manifest();
         if let Some(old) = &old.release {
             losses.extend(difference::widenings(&old.policy, &new.policy));
+            losses.extend(difference::new_caches(&old.env, &new.env));
             losses.extend(
                 old.domains.iter().filter(|it| !new.domains.contains(it)).map(|it| format!("drops the domain {it}")),
             );

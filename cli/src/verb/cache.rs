@@ -1,6 +1,6 @@
 //! `bocage cache purge APP`: one command to the app's cell, which every cache follows.
 
-use bocage_client::{authority::Owned, failure::Failure, invocation::Invocation, old_nodes};
+use bocage_client::{authority::Owned, failure::Failure, group::Group, invocation::Invocation, old_nodes};
 use bocage_protocol::internal::cache::{Cache, RULES_OF_CACHES};
 use clap::{Args, Subcommand};
 
@@ -25,7 +25,9 @@ pub(crate) struct Purge {
 impl CacheVerb {
     pub(crate) async fn run(self, at: &Invocation) -> Result<(), Failure> {
         let Self::Purge(Purge { app }) = self;
-        let Owned { tenant, control, cell } = Owned::find(at, &app).await?;
+        let named = Owned::find(at, &app).await?;
+        // A group's cache is that of its main app.
+        let Owned { tenant, control, cell } = Group::above(&named).await?.map_or(named, |group| group.main.app);
         let status = control.app_status(cell).await?;
         if !old_nodes::has_rules(&status, RULES_OF_CACHES) {
             return Err(old_nodes::too_old());

@@ -16,7 +16,7 @@ use bocage_protocol::{
     app::Kind,
     capacity::Capabilities,
     cell::{Release, TenantAction, rollout::Intent},
-    internal::is_setting,
+    internal::{cache::CACHE_VARIABLE, is_setting},
     manifest::Manifest,
     network::Network,
     placement::Policy,
@@ -166,6 +166,7 @@ impl Configure {
             return Err(invalid(format!("a {} has no variables", kind.name())).next("leave out --env and --unset"));
         }
         let mut env: BTreeMap<_, _> = old.env.iter().map(|(name, value)| (&name[..], &value[..])).collect();
+        let cache = env.remove_entry(CACHE_VARIABLE).map(|(name, value)| (name.to_owned(), value.to_owned()));
         for name in &self.unset {
             env.remove(&name[..]).ok_or_else(|| {
                 Failure::new(Exit::NotFound, "not-found", format!("{} has no variable {name:?}", self.app))
@@ -177,7 +178,10 @@ impl Configure {
             let (name, value) = pair.split_once('=').ok_or_else(missing)?;
             env.insert(name.trim(), value);
         }
-        Ok(section("env", env)?.env)
+        let mut variables = section("env", env)?.env;
+        variables.extend(cache);
+        variables.sort();
+        Ok(variables)
     }
 
     /// Whatever can fail without a change fails here.

@@ -20,7 +20,7 @@ pub(crate) mod public;
 mod web;
 pub(crate) mod tiers;
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicUsize};
 
 use bocage_protocol::{
     capacity::Capabilities,
@@ -54,6 +54,8 @@ pub(crate) struct Connections {
     accepted: Quota<Account>,
     /// What this node has opened, to spread further connections.
     load: Quota<InstanceId>,
+    /// Visitors to whom this node has given an instance of a tier.
+    sticky_turns: AtomicUsize,
     apps: Watchers<CellId, Arc<Description>>,
     callers: Watchers<callers::Claim, callers::Lease>,
 }
@@ -109,6 +111,7 @@ impl Connections {
             wide: Quota::new(APP_WIDE_MAX, NODE_WIDE_MAX),
             accepted: Quota::new(APP_CONNECTIONS_MAX, NODE_CONNECTIONS_MAX),
             load: Quota::new(usize::MAX, usize::MAX),
+            sticky_turns: AtomicUsize::new(0),
             apps: Watchers::default(),
             callers: Watchers::default(),
         }

@@ -5,14 +5,20 @@
 
 use std::{
     io,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
     time::Instant,
 };
 
-use bocage_edge::{PeerStream, STANDBY, Upstream, internal::Visit, routes};
+use bocage_edge::{
+    PeerStream, STANDBY, Upstream,
+    internal::{Visit, Wish},
+    routes,
+};
 use bocage_protocol::{
+    birth::host_of,
     id::InstanceId,
     network::{Endpoint, Link, Network, Route},
+    route::Target,
 };
 use futures::FutureExt as _;
 use http::{Request, Response};
@@ -88,6 +94,16 @@ impl Front {
 }
 
 impl Connections {
+    /// For a new visitor. By load, all who arrive while the tier is idle would stay with its nearest instance.
+    fn next_in_turn(&self, host: &str) -> Option<Wish> {
+        let table = self.host.apps.node.table();
+        let route = table.route(host)?;
+        let at_home = |target: &&Target| target.up && !route.remote.contains(&target.instance.number);
+        let targets: Vec<_> = route.targets.iter().filter(at_home).collect();
+        let turn = self.sticky_turns.fetch_add(1, Relaxed).checked_rem(targets.len())?;
+        Some(targets[turn].instance.into())
+    }
+
     /// Sends a request that has taken `route` to a tier, on a connection of its own. It counts against `limits`.
     pub(crate) async fn forward(
         self: &Arc<Self>,
@@ -104,7 +120,9 @@ impl Connections {
             let (connections, tier, to, answerer) = captured.clone();
             async move {
                 let app = connections.host.apps.get(caller.cell).await.ok_or(io::ErrorKind::NotConnected)?;
-                let calling = connections.call(app.tenant, &app.app, caller, &tier, to, visit.and_then(|it| it.wish));
+                let host = host_of(&tier, app.tenant, &connections.zone);
+                let wish = visit.and_then(|visit| visit.wish.or_else(|| connections.next_in_turn(&host)));
+                let calling = connections.call(app.tenant, &app.app, caller, &tier, to, wish);
                 let carried = calling.await.map_err(io::Error::other)?;
                 answerer.get_or_init(|| carried.instance());
                 let (outer, inner) = tokio::io::duplex(BUFFER_BYTES);

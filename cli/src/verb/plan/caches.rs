@@ -95,7 +95,7 @@ impl Cache {
     /// `currency` is that of the app's own cost, and `margin` the billing hoster's.
     pub(super) fn text(&self, currency: Option<Currency>, margin: u32) -> String {
         let mut text = format!("caches public pages in {} of memory on each replica\n", say::in_bytes(self.size_bytes));
-        for Remote { jurisdiction, node, price_per_hour_micro, currency: own, .. } in &self.remote {
+        for Remote { jurisdiction, node, price_per_hour_micro, currency: own, problem } in &self.remote {
             if let (Some(node), Some(per_hour), Some(own)) = (node, price_per_hour_micro, own) {
                 let price = super::with_margin(Amount::monthly(*per_hour, *own), margin);
                 let counted = if currency == Some(*own) { "included above" } else { "in addition" };
@@ -104,6 +104,10 @@ impl Cache {
                     text,
                     "also caches them at {operator} in {site}, {jurisdiction}, for {price} per month, {counted}"
                 );
+            }
+            if node.is_none() && problem.is_none() {
+                let _ = writeln!(text, "a replica in {jurisdiction} is the cache there");
+                continue;
             }
             let _ = writeln!(
                 text,

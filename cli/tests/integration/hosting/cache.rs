@@ -91,6 +91,8 @@ fn pages_follow_purges_and_restores_and_outlast_a_fire() {
     everywhere("second");
     mesh.sh(&format!("bocage volumes restore blog {snapshot} --yes"));
     everywhere("first");
+    mesh.sh("bocage configure blog --env LOG=debug");
+    everywhere("first");
     mesh.await_output("bocage metrics blog", "cache hit rate");
 
     let home = mesh.host_of("blog");

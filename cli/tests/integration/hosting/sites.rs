@@ -37,6 +37,11 @@ fn a_site_is_released_rolled_back_exported_and_outlives_its_host() {
     mesh.sh("bocage rollback my-shop; bocage export my-shop shop.tar");
     assert_eq!(mesh.get(0, &mesh.live("bocage import shop.tar --name copy"), "/").unwrap(), "one");
 
+    mesh.has("cached.toml", "app = 'cached'\nsite.path = 'pages'\ncache.paths.'/' = '1h'");
+    mesh.has("pages/index.html", "cached");
+    let cached = mesh.live("bocage deploy cached.toml");
+    mesh.await_output(&format!("curl -si -H 'Host: {cached}' {}/", mesh.field(0, "edge")), "bocage; hit");
+
     let lost = mesh.host_of("my-shop");
     mesh.burn(lost);
     mesh.await_page((lost + 1) % 4, host, "/", "one");

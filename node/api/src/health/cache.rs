@@ -25,6 +25,10 @@ impl View<'_> {
         }
         for country in settings.remote_countries(app.members.iter()) {
             notes.push(match cache.remote_in(country).filter(|remote| remote.has_accepted) {
+                None if cache.barred(app.time).next().is_some() => format!(
+                    " It has no cache in {country}. A hoster has refused one or did not qualify, and is asked again \
+                     within an hour."
+                ),
                 None => format!(" It has no cache in {country} yet: if that lasts, `bocage plan` shows why."),
                 Some(remote) if remote.lost.is_some() => {
                     format!(" The cache at {} is not responding, and may serve old pages.", place(&remote.at))
