@@ -16,7 +16,7 @@ use bocage_protocol::{
     codec,
     command::{AppShown, Command, Reply},
     id::{CellId, NodeId, TenantId},
-    identity::Signed,
+    identity::{Signed, Verified},
 };
 use bocage_task::lock;
 use bocage_tls::Identity;
@@ -46,9 +46,12 @@ const ANNOUNCED_ADDRESSES_MAX: usize = 4;
 const NEARER_TIMES: u32 = 3;
 const FAR: Duration = Duration::from_millis(60);
 
+/// Certificates with their unwrapped keys.
+type Opened = Vec<(Certificate, Identity)>;
+
 #[derive(Default)]
 pub(super) struct Nearby {
-    served: Mutex<BTreeMap<CellId, (Served, Vec<(Certificate, Identity)>)>>,
+    served: Mutex<BTreeMap<CellId, (Served, Opened)>>,
     changed: Notify,
     heard: Mutex<BTreeMap<NodeId, Heard>>,
 }
@@ -217,7 +220,7 @@ impl Public {
         let before = lock(&self.nearby.heard).get(&peer).map(|heard| heard.apps.clone()).unwrap_or_default();
         let mut apps = BTreeMap::new();
         for (signed, is_cut_off) in warrants.into_iter().take(WARRANTS_MAX) {
-            let (Ok(warrant), signer) = (signed.verify().map(|it| it.into_inner()), NodeId(signed.key().0)) else {
+            let (Ok(warrant), signer) = (signed.verify().map(Verified::into_inner), NodeId(signed.key().0)) else {
                 continue;
             };
             if warrant.node != peer || warrant.expires <= time::now() {

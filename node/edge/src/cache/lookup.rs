@@ -135,12 +135,11 @@ impl Lookup<'_> {
 
     async fn lead(&self, fill: &Fill, job: Job, was_stale: bool, fallback: Option<Arc<Page>>) -> Answered {
         let fetching = job.spawn(fallback.is_none());
-        let fetched = match &fallback {
-            None => fetching.await.ok(),
-            Some(_) => {
-                let patience = (fill.began + STALE_AFTER).saturating_duration_since(self.cache.now());
-                timeout(patience, fetching).await.ok().and_then(Result::ok)
-            }
+        let fetched = if fallback.is_some() {
+            let patience = (fill.began + STALE_AFTER).saturating_duration_since(self.cache.now());
+            timeout(patience, fetching).await.ok().and_then(Result::ok)
+        } else {
+            fetching.await.ok()
         };
         let forwarded = |result| Outcome::Forwarded { was_stale, result };
         match (fetched, fallback) {

@@ -45,8 +45,9 @@ fn answer(world: &World, asker: NodeId) -> Answer {
 #[test]
 fn the_leader_reports_only_what_the_cell_does_not_know() {
     use Finding::{Declining, Silent, Willing};
-    // What the cell knows, a check-in at second 0, the second of the step, and the report.
-    let cases: [(&[Finding], Option<Finding>, u64, Option<Finding>); 8] = [
+    /// What the cell knows, a check-in at second 0, the second of the step, and the report.
+    type Case = (&'static [Finding], Option<Finding>, u64, Option<Finding>);
+    let cases: [Case; 8] = [
         (&[], None, 29, None),
         (&[], None, 30, Some(Silent)),
         (&[], Some(Willing), 1, Some(Willing)),

@@ -53,7 +53,9 @@ fn only_anonymous_reads_use_the_cache() {
 }
 
 /// The lifetime, and the seconds after it while revalidating and on an error.
-fn terms(rules: &Rules, path: &str, status: u16, pairs: Fields<'_>) -> Result<[u64; 3], Unstored> {
+type Seconds = Result<[u64; 3], Unstored>;
+
+fn terms(rules: &Rules, path: &str, status: u16, pairs: Fields<'_>) -> Seconds {
     let (key, status) = (format!("https://shop.test{path}"), StatusCode::from_u16(status).unwrap());
     let terms = rules.terms(&key, status, &fields(pairs), Duration::ZERO, SystemTime::UNIX_EPOCH)?;
     Ok([terms.lifetime, terms.while_revalidating, terms.on_error].map(|it| it.as_secs()))
@@ -62,7 +64,7 @@ fn terms(rules: &Rules, path: &str, status: u16, pairs: Fields<'_>) -> Result<[u
 #[test]
 fn a_response_is_stored_by_its_own_word_or_else_by_its_path() {
     const CONTROL: &str = "cache-control";
-    let cases: [(&str, u16, Fields<'_>, Result<[u64; 3], Unstored>); 24] = [
+    let cases: [(&str, u16, Fields<'_>, Seconds); 24] = [
         ("/", 200, &[], Ok([30, 0, 600])),
         ("/assets/a.css", 200, &[], Ok([3_600, 0, 600])),
         ("/assetsX", 404, &[], Ok([30, 0, 600])),

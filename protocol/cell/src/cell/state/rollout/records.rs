@@ -57,7 +57,7 @@ impl State {
             }
             (Pauses::KEY, _) if self.rules >= RULES_OF_PAUSES => self.take_pause_request(new.by, read(&new.value)?)?,
             (CacheReport::KEY, _) if self.rules >= RULES_OF_CACHES => {
-                self.take_cache_report(new.by, read(&new.value)?)?
+                self.take_cache_report(new.by, read(&new.value)?)?;
             }
             (_, None) => return self.annotate(key, expected, new),
             (_, Some(Incident::FAULT_PROVEN)) if self.rules >= crate::cell::state::RULES_OF_INTEGRITY => {

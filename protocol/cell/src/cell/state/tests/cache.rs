@@ -41,7 +41,7 @@ impl Story {
     fn with_remote(host: &Host) -> Self {
         let mut story = Self::caching();
         story.appoint(host).unwrap();
-        story.reports(Report::Found(host.node(), Finding::Willing)).unwrap();
+        story.reports(&Report::Found(host.node(), Finding::Willing)).unwrap();
         story
     }
 
@@ -81,11 +81,11 @@ impl Story {
     }
 
     fn appoint(&mut self, host: &Host) -> Result<(), Code> {
-        self.reports(self.cache_appointment(host))
+        self.reports(&self.cache_appointment(host))
     }
 
-    fn reports(&mut self, report: Report) -> Result<(), Code> {
-        self.reported_by(&self.host(0), &report)
+    fn reports(&mut self, report: &Report) -> Result<(), Code> {
+        self.reported_by(&self.host(0), report)
     }
 
     fn reported_by(&mut self, by: &Host, report: &Report) -> Result<(), Code> {
@@ -164,7 +164,7 @@ fn a_remote_cache_needs_a_listed_country_its_own_grant_and_a_voter() {
     assert_eq!(story.appoint(&Host::new("west", "Dallas", "US")), Err(Code::Conflict));
     assert_eq!(story.reported_by(&east, &story.cache_appointment(&east)), Err(Code::Unauthorised));
     let as_member = Report::Appoint(Box::new(east.candidate()), east.grant_to(&story.state, Role::Learn));
-    assert_eq!(story.reports(as_member), Err(Code::Unauthorised));
+    assert_eq!(story.reports(&as_member), Err(Code::Unauthorised));
     assert_eq!((story.appoint(&east), story.appoint(&abroad("other"))), (Ok(()), Err(Code::Conflict)));
 }
 
@@ -173,7 +173,7 @@ fn a_remote_cache_is_no_member_and_is_paid_and_listed_once_it_accepts() {
     let (mut story, east) = (Story::caching(), abroad("east"));
     story.appoint(&east).unwrap();
     assert_eq!(story.paid_caches(), 0);
-    story.reports(Report::Found(east.node(), Finding::Willing)).unwrap();
+    story.reports(&Report::Found(east.node(), Finding::Willing)).unwrap();
     assert_eq!((story.paid_caches(), story.state.replica_of(east.node())), (1, None));
 
     story.redeploy(|it| Settings::remove(&mut it.env, &mut it.policy));
@@ -199,7 +199,7 @@ fn a_remote_cache_obeys_max_price_and_gives_way_to_the_app() {
     let limit = |minor| Some(Money { minor, currency: fixture::price().currency });
     let mut story = Story::with_remote(&abroad("east"));
     story.redeploy(|it| it.policy.max_price = limit(1_000_000));
-    story.reports(Report::Found(abroad("east").node(), Finding::Leaving)).unwrap();
+    story.reports(&Report::Found(abroad("east").node(), Finding::Leaving)).unwrap();
     story.appoint(&dear).unwrap();
     story.redeploy(|it| it.policy.max_price = limit(10_000));
     assert_eq!(story.remote_operators().len(), 0);
@@ -210,13 +210,13 @@ fn a_remote_cache_obeys_max_price_and_gives_way_to_the_app() {
 fn a_silent_cache_keeps_its_place_for_a_while_and_a_refusal_is_remembered() {
     let (east, other) = (abroad("east"), abroad("other"));
     let mut story = Story::with_remote(&east);
-    story.reports(Report::Found(east.node(), Finding::Silent)).unwrap();
+    story.reports(&Report::Found(east.node(), Finding::Silent)).unwrap();
     assert_eq!(story.appoint(&other), Err(Code::Conflict));
     story.wait(LOST_CACHE_WAIT);
     story.appoint(&other).unwrap();
     assert_eq!(story.remote_operators(), ["other"]);
 
-    story.reports(Report::Found(other.node(), Finding::Declining)).unwrap();
+    story.reports(&Report::Found(other.node(), Finding::Declining)).unwrap();
     assert_eq!(story.appoint(&other), Err(Code::Unplaceable));
     for _ in 0..DECLINED_FOR.as_secs() / 60 {
         story.wait(Duration::from_mins(1));
