@@ -1,7 +1,7 @@
 use bocage_base::{codec, id::CellId};
 use bocage_cell::{
     cell::{
-        Command, HostReport, Role, State,
+        Command, HostReport, InstanceState, Role, State,
         fixture::{self, Founding, Host},
         state::RULES_MAX,
     },
@@ -25,6 +25,9 @@ fn world(findings: &[Finding]) -> World {
     let mut genesis = founding.genesis();
     genesis.rules = RULES_MAX;
     let mut state = State::found(&genesis).unwrap();
+    // The cache's record appears with the first change.
+    let running = fixture::entry(&state, hosts[0].renewal(&state, 1, InstanceState::Running));
+    state.apply(state.applied() + 1, &running);
     let policy = settings.remote_policy(state.policy(), country);
     let grant = remote().grant(Cache::purpose(state.cell(), country), Role::Learn, state.tenant_id(), &policy);
     let found = findings.iter().map(|finding| Report::Found(remote().node(), *finding));
