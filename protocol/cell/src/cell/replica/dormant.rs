@@ -154,6 +154,7 @@ impl Replica {
         let rests = self.stopped.is_none()
             && !is_large_bucket
             && self.is_asleep()
+            && self.next_search().is_none()
             && self.rests_at(index)
             && !raft.has_pending_conf()
             && !self.contact.is_beginning()

@@ -682,6 +682,7 @@ impl Machine for Replica {
             return;
         }
         self.contained(now, |this| {
+            this.wake_to_search();
             this.catch_up();
             this.give_up_late();
         });
@@ -698,7 +699,8 @@ impl Machine for Replica {
         let tick = Deadline { at: self.next_tick + self.config.tick * self.idle_ticks(), reason: "raft tick" };
         let asked = self.first_deadline().map(|at| Deadline { at, reason: "a caller's deadline" });
         if self.is_asleep() {
-            return asked;
+            let search = self.next_search().map(|at| Deadline { at, reason: "the next search for a replica" });
+            return asked.into_iter().chain(search).min();
         }
         Some(asked.map_or(tick, |asked| asked.min(tick)))
     }

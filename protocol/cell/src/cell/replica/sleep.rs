@@ -9,6 +9,9 @@
 //! From then on it is for pairs of nodes to know whether both live ([`vigil`](bocage_membership::vigil)): whoever loses its leader's node wakes and
 //! campaigns, a leader wakes when it loses any node of the cell. Any message of raft wakes, and so does the first write or read; only
 //! a late answer to a heartbeat does not. Cell time stands still meanwhile, so no lease is renewed and none runs out. One that sleeps on leaves memory (`dormant`).
+//!
+//! The exception is a leader whose search for a replica found nobody. No message tells it when a node could be found, so
+//! it stays in memory and wakes to search again, after pauses that double.
 use std::{collections::BTreeSet, time::Duration};
 
 use bocage_base::{id::NodeId, time::Instant};
@@ -35,6 +38,8 @@ pub(super) struct Sleep {
     /// The leader quiesced slowly and was woken at once, so it halves the idle period. With distant voters, the period and the
     /// attempts can otherwise fill the time between two lease renewals, and the cell never stays quiescent.
     hurried: bool,
+    /// While a quiescent leader lacks a replica: when it searches again, and the pause that ends then.
+    next_search: Option<(Instant, Duration)>,
 }
 
 /// The leader has told all to sleep.
@@ -50,6 +55,10 @@ struct Bedtime {
 
 /// Once all who vote sleep, a leader waits so long for the answers of others, who may be far away, before it beats again.
 const BREATH: Duration = Duration::from_secs(1);
+/// A quiescent leader that lacks a replica first searches again after this.
+const SEARCH_PAUSE_MIN: Duration = Duration::from_secs(10);
+/// Its pauses grow up to this, so that a cell that nobody abroad accepts is awake for under a hundredth of the time.
+const SEARCH_PAUSE_MAX: Duration = Duration::from_mins(10);
 
 impl Replica {
     /// Whether it sleeps.
@@ -168,7 +177,29 @@ impl Replica {
         let all_do = self.sleep.bedtime.take_if(|bedtime| bedtime.awaited.is_empty()).is_some();
         if all_do && self.is_quiet() {
             self.sleep.slowly_at = (self.sleep.attempts > 1).then_some(self.now.instant);
+            self.plan_next_search();
             self.fall_asleep();
+        }
+    }
+
+    fn plan_next_search(&mut self) {
+        let is_lacking = self.state.as_ref().is_some_and(|state| !mend::mend(state, &self.seen(state)).is_empty());
+        let pause = match self.sleep.next_search {
+            Some((_, last_pause)) => (last_pause * 2).min(SEARCH_PAUSE_MAX),
+            None => SEARCH_PAUSE_MIN,
+        };
+        self.sleep.next_search = is_lacking.then(|| (self.now.instant + pause, pause));
+    }
+
+    /// When a quiescent leader wakes to search for a replica that it lacks.
+    pub(super) fn next_search(&self) -> Option<Instant> {
+        let (at, _) = self.sleep.next_search?;
+        (self.sleep.asleep && self.is_leader()).then_some(at)
+    }
+
+    pub(super) fn wake_to_search(&mut self) {
+        if self.next_search().is_some_and(|at| at <= self.now.instant) {
+            self.wake();
         }
     }
 

@@ -81,6 +81,28 @@ fn a_sleeping_leader_that_hears_of_a_lost_voter_seeks_another_once_that_lasts() 
     assert!(sought(&world));
 }
 
+/// An idle app whose away jurisdiction was unknown or partitioned at its deploy never got its read replica.
+#[test]
+fn a_quiescent_leader_searches_again_for_a_read_replica_that_nobody_granted() {
+    for rests in [false, true] {
+        let mut world = asleep(Knobs { away: vec!["NL"], rests, ..Knobs::default() });
+        let leader = world.leading();
+        world.run(Duration::from_hours(1));
+        let searches = world.sought.len();
+        world.run(Duration::from_hours(1));
+        assert!((5..=7).contains(&(world.sought.len() - searches)), "{:?}", &world.sought[searches..]);
+
+        world.knobs.places = true;
+        let has_copy = |world: &World| world.state(leader).copies().count() == 1;
+        world.run_until(Duration::from_mins(11), has_copy).expect("the next search finds a node");
+        world.run(Duration::from_mins(1));
+        renew(&mut world, 8);
+        world.run_until(Duration::from_mins(1), all_sleep).expect("a cell that lacks nothing is quiescent");
+        assert_eq!(world.replica(leader).poll_timeout(), None);
+        world.assert_sound();
+    }
+}
+
 /// Seed 10 of `sleepers.toml`: it was replaced while its node was away, heard nothing of it, and was in the way of its successor.
 #[test]
 fn a_replica_whose_node_is_known_by_a_later_one_wakes_to_ask_whether_it_has_left() {
