@@ -82,7 +82,7 @@ pub use websocket::{is_websocket, map_incoming};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cache::{Accounts, AppCache, Caches, Counts, Plan as CachePlan, Saved, fuzz as fuzz_cache_fields};
-    pub use crate::sticky::{Visit, Wish};
+    pub use crate::sticky::{Visit, Wish, fuzz as fuzz_sticky_cookie};
 }
 
 /// Connections of clients at once; a further one is closed.

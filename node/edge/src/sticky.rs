@@ -28,6 +28,15 @@ pub struct Visit {
     is_https: bool,
 }
 
+/// For the fuzzer: reads `bytes` as a `Cookie` field. A wish that it names must survive being sent on.
+#[must_use]
+pub fn fuzz(bytes: &[u8]) -> bool {
+    let read = |value| Wish::of(&HeaderMap::from_iter([(header::COOKIE, value)]));
+    let Some(wish) = HeaderValue::from_bytes(bytes).ok().and_then(read) else { return false };
+    assert_eq!(read(wish.cookie()), Some(wish), "a forwarded cookie names the same instance");
+    true
+}
+
 impl From<InstanceId> for Wish {
     fn from(InstanceId { cell, number }: InstanceId) -> Self {
         let [a, b, c, d, ..] = cell.0;

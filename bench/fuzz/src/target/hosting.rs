@@ -180,12 +180,14 @@ fn web(bytes: &[u8]) {
     let _ = bocage_node::public::invites::from_text::<bocage_node::public::invites::Access>("", text);
     let _ = bocage_tls::Identity::from_pem(bytes, bytes);
     let _ = (bocage_edge::internal::fuzz_cache_fields(bytes), bocage_protocol::internal::cache::Settings::parse(text));
+    let _ = bocage_edge::internal::fuzz_sticky_cookie(bytes);
 }
 
 fn web_seeds() -> Seeds {
     named(&[
         ("path", b"/a%20b/../%C3%A9"),
         ("encodings", b"br;q=0.5, *;q=0"),
+        ("sticky", b"a=b; bocage_instance=00c0ffee-7"),
         ("address", b"[2001:db8::1]:4001"),
         ("tags", b"W/\"b\", \"a\""),
         ("ranges", b"bytes=0-9, -5, 990-"),

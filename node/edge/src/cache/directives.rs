@@ -126,7 +126,6 @@ pub(super) fn elements(line: &[u8]) -> impl Iterator<Item = &[u8]> {
 #[must_use]
 pub fn fuzz(bytes: &[u8]) -> bool {
     let Ok(value) = HeaderValue::from_bytes(bytes) else { return false };
-    let _ = crate::sticky::Wish::of(&HeaderMap::from_iter([(header::COOKIE, value.clone())]));
     let lifetime = |name: HeaderName| {
         let headers = HeaderMap::from_iter([(name, value.clone())]);
         let directives = Directives::of(&headers);
