@@ -42,7 +42,7 @@ pub enum Liveness {
     UnreachableFrom(#[n(0)] Jurisdiction),
 }
 
-/// Which line of a cell. Of two the greater stands: one that is recovered twice has two successors of one number (ADR 0017).
+/// Which line of a cell. Of two the greater stands: one that is recovered twice has two successors of one number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Line {
     /// From 1 up: what entries and frames carry, and people say.

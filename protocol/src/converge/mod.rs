@@ -10,7 +10,7 @@
 //!
 //! What keys hold is a matter of [`value`] alone, in which order writes stand one of [`clock`]. `stores` is one app's state, `keep`
 //! how it lies on disk, `company` who shares it, `peer` what is known of each, `sharing` when it is said to whom. The app's members, home and away, and the holders of its leases share
-//! it, as this node last knew them: a cut changes nothing of that. See ADR 0018.
+//! it, as this node last knew them: a cut changes nothing of that.
 pub mod clock;
 mod company;
 mod heirs;

@@ -1,4 +1,4 @@
-//! Lines: an app that is recovered while others go on has several histories side by side, of which one stands (ADR 0017). An answer does
+//! Lines: an app that is recovered while others go on has several histories side by side, of which one stands. An answer does
 //! not say which gave it, but it names an index; and who applied what when is known. So the checkers that follow one history are
 //! told only of answers that no other can have given.
 //!

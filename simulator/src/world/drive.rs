@@ -139,7 +139,7 @@ impl World {
         self.trace.note(at, node, Way::Fault, u128::from(silently));
     }
 
-    /// Its disk has failed, and whoever waited was told: the process ends as the daemon's does (ADR 0025), and its supervisor starts it again.
+    /// Its disk has failed, and whoever waited was told: the process ends as the daemon's does, and its supervisor starts it again.
     pub(super) fn exit(&mut self, node: u32, life: u32) {
         if self.hosts[node as usize].life == life {
             self.tally.count("processes_ended_by_their_disks");

@@ -474,7 +474,7 @@ fn a_mesh_that_stood_long_before_outlives_a_cut_as_one_does_that_was_just_founde
     assert!(stood(&warm) + 0.3 < stood(&cold), "{} {}", stood(&warm), stood(&cold));
 }
 
-/// Before ADR 0042 each node sent 852 frames with records, 1,106 with headers, 378 of repair and 188 with contacts.
+/// Without batched renewals each node sent 852 frames with records, 1,106 with headers, 378 of repair and 188 with contacts.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_large_jurisdiction_without_news_is_quiet_and_forgets_nobody() {

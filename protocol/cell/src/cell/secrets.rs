@@ -4,7 +4,7 @@
 //! one of these later has no wrap, so somebody who has one wraps the key for it; whoever leaves knows the key, so
 //! somebody who stays gives the values another one. No replica can read what they did. So they sign it, each replica checks that
 //! nothing but wraps, or keys and ciphertexts, changes, and whoever opens the values sees by the tenant's own digest that
-//! they are those that it set. Why so: `docs/adr/0028-data-keys.md`.
+//! they are those that it set.
 use std::collections::BTreeMap;
 
 use bocage_base::{

@@ -2,7 +2,7 @@
 //!
 //! Ballots are counted by the charter alone, never by what a node has heard of successions: else nodes would count differently, and a
 //! change of key would undo old certificates. So a vote follows its operator to a new key by an amendment, and whether a seat is
-//! really his is for the electors to see before they say yes. Their nodes see it for them: [`RollShown::objection`]. Source: ADR 0054.
+//! really his is for the electors to see before they say yes. Their nodes see it for them: [`RollShown::objection`].
 use std::collections::BTreeSet;
 
 use bocage_base::id::OperatorId;

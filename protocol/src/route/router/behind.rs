@@ -1,6 +1,6 @@
 //! A cell may have chosen other members while this node was away, and all whom its replica here knew may be gone since: nobody whom it believes can
 //! tell it. A binding does, but anybody can sign one. So the replica stays as it is, and only this router goes by the binding, as that of any node
-//! without a replica does, until the replica has a leader again or ends (`docs/adr/0033-route-precedence.md`).
+//! without a replica does, until the replica has a leader again or ends (`docs/design/routing.md`).
 use std::sync::Arc;
 
 use super::{Binding, Output, Router, Update};

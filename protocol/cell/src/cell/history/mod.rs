@@ -1,7 +1,7 @@
 //! What happened to an app, and which nodes held it. From rules 22 on.
 //!
 //! Every replica derives both from the entries that it applies. They are read by query, and a [`Description`] carries
-//! only their [`HistoryHead`]. See `docs/adr/0073-events-and-evidence.md`.
+//! only their [`HistoryHead`].
 
 mod event;
 mod incident;

@@ -8,7 +8,7 @@
 //!
 //! The round trip that a cell has agreed on is a guess from its birth. Voters may stand farther apart, or have slow disks. So of two
 //! that campaign at once the later slot defers to the earlier; each election that comes to nothing doubles the wait for the next,
-//! and who wins gives his majority time by how long that took (ADR 0051).
+//! and who wins gives his majority time by how long that took (`docs/design/cells.md`).
 use std::time::Duration;
 
 use bocage_base::{id::CellId, random};

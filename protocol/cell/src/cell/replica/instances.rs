@@ -6,7 +6,7 @@
 //! stands [away](super::abroad) and takes the room that home needs. For so long there may be one more than `scale.max`.
 //!
 //! Once enough serve, all others at home go, the lost before their stand-ins. One that may have requests is retired first, and ends when it has had
-//! time for them (`docs/adr/0058-instance-retirement.md`).
+//! time for them.
 use std::{cmp::Reverse, time::Duration};
 
 use super::mend::{Draining, Seen, Step, end_lease, let_go, retire};
