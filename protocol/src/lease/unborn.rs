@@ -1,5 +1,5 @@
 //! A founding that is broken off may have reached too few of its founders. Nobody ever leads such a cell, so nobody can end it: whoever holds a
-//! replica or a lease of it asks the founders, and lets go once too few are left for a majority (`docs/design/cells.md`).
+//! replica or a lease of it asks the founders, and lets go once too few are left for a majority (`docs/design/placement.md`).
 use std::{
     collections::{BTreeSet, btree_map::Entry},
     sync::Arc,

@@ -294,7 +294,7 @@ impl Router {
     }
 
     /// Whether neither a replica nor a binding says that a cell has begun. It may never, and its tenant deploy again: so until then it has no
-    /// name and no host here, as on all other nodes (`docs/design/cells.md`).
+    /// name and no host here, as on all other nodes (`docs/design/placement.md`).
     fn is_unborn(&self, update: &Update) -> bool {
         !update.has_begun() && self.bindings.of_cell(update.cell).next().is_none()
     }

@@ -1,5 +1,5 @@
 //! Which apps a tenant has, as far as bindings and the cells here say. No order for all makes a name his only once: hosts refuse a second cell of
-//! a name that they know, and where there are two all the same, both are shown (`docs/design/cells.md`).
+//! a name that they know, and where there are two all the same, both are shown (`docs/design/placement.md`).
 use std::collections::BTreeMap;
 
 use super::Router;
