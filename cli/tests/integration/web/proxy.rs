@@ -1,5 +1,12 @@
 //! The edge as a reverse proxy. Every check runs on a local and a forwarding edge, over HTTP/1.1 and HTTP/2.
-use std::{collections::BTreeSet, fs, io::Write as _, path::Path, thread, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{Read as _, Write as _},
+    path::Path,
+    thread,
+    time::Duration,
+};
 
 use super::{Client, Pending, Probe, outsider};
 use crate::common::{
@@ -28,7 +35,7 @@ fn every_path_gives_the_same_results() {
         back_pressure(client, &format!("upload-{index}"), &upload);
 
         assert_eq!(client.send("/trap", &["--head"]).status, 500);
-        assert_eq!(client.send("/unread", &[&upload, "-HExpect:"]).body, "ok");
+        early_response(client, &upload);
 
         let trapped = client.get(&format!("/trap/{index}"));
         assert!(trapped.status == 500 && !trapped.body.contains("unreachable"), "{trapped:?}");
@@ -96,6 +103,15 @@ fn back_pressure(client: &Client, key: &str, upload: &str) {
     client.open_gate(key);
     assert_eq!(uploads.map(|upload| upload.finish().body), ["5242880"; 3]);
     assert_eq!(downloads.map(|download| download.finish().body.len()), [12 << 20; 2]);
+}
+
+/// The guest answers without reading the upload. Over HTTP/2, curl 7.88 then spins until its time-out, so it is stopped.
+fn early_response(client: &Client, upload: &str) {
+    let mut request = client.start("/unread", &[upload, "-HExpect:", "--no-buffer"]);
+    let mut body = [0; 2];
+    request.0.stdout.as_mut().unwrap().read_exact(&mut body).unwrap();
+    assert_eq!(&body, b"ok");
+    request.hang_up();
 }
 
 /// Streams last twice as long as the idle time-out.
