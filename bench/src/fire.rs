@@ -193,7 +193,7 @@ fn voters(status: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// As many voters as before, none on a dead node, no two on one site.
-fn is_whole(status: &Value, wanted: usize, dead: &BTreeSet<&str>) -> bool {
+pub(crate) fn is_whole(status: &Value, wanted: usize, dead: &BTreeSet<&str>) -> bool {
     let alive = |replica: &&Value| {
         let node = replica["node_id"].as_str().unwrap_or_default();
         !dead.iter().any(|dead| dead.starts_with(node))

@@ -43,19 +43,29 @@ impl<'a> Machines<'a> {
     pub(crate) fn start(
         bocage: &'a Bocage,
         operators: &[(&str, &str)],
-        (seed, link): (u64, Link),
+        links: (u64, Link),
         change: impl FnOnce(Mesh) -> Mesh,
     ) -> anyhow::Result<Self> {
-        let home = tempfile::tempdir()?;
-        let names: Vec<&str> = operators.iter().map(|(name, _)| *name).collect();
-        let links = Links::raise(&names, seed, link)?;
         let mut seats = Vec::new();
         for (name, law) in operators {
             let (name, site) = ((*name).to_owned(), Site((*name).to_owned()));
             seats.push(Seat { operator: name.clone(), name, jurisdiction: law.parse()?, site });
         }
+        Self::start_at(bocage, seats, links, change)
+    }
+
+    /// The same for nodes that may share a site or an operator.
+    pub(crate) fn start_at(
+        bocage: &'a Bocage,
+        seats: Vec<Seat>,
+        (seed, link): (u64, Link),
+        change: impl FnOnce(Mesh) -> Mesh,
+    ) -> anyhow::Result<Self> {
+        let home = tempfile::tempdir()?;
+        let names: Vec<&str> = seats.iter().map(|seat| &*seat.name).collect();
+        let links = Links::raise(&names, seed, link)?;
         let mesh = change(Mesh::found(bocage.path(), home.path(), "bench", seats, links)?);
-        (0..operators.len()).try_for_each(|node| mesh.start(node))?;
+        (0..mesh.seats().len()).try_for_each(|node| mesh.start(node))?;
         let this = Self { bocage, mesh, home };
         until("all know each other", || this.all_know_each_other()).inspect_err(|error| this.show_logs(error))?;
         Ok(this)

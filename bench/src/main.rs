@@ -136,7 +136,7 @@ enum What {
     Wan(wan::Options),
     /// Count instructions per request under callgrind, and fail on a rise of a tenth; needs root
     Instructions(instructions::Options),
-    /// Check that cost grows no faster than the containers, parked apps or files
+    /// Check that cost grows no faster than the containers, parked apps, files or nodes
     Growth(growth::Args),
     /// Compare a bucket's memory, latency and failover at 10,000 objects and at millions
     Objects {

@@ -1,9 +1,11 @@
-//! Checks that cost grows no faster than the work, by measuring one node at a size and again at ten times that.
+//! Checks that cost grows no faster than the work, by measuring one node at a size and again at ten times that, and a
+//! mesh at 10 and 40 nodes.
 //!
 //! Costs are CPU time and memory. Other load on the machine stretches an operation, which then includes more idle work.
 
 mod apps;
 mod files;
+mod nodes;
 mod subject;
 
 use std::process::ExitCode;
@@ -35,6 +37,8 @@ enum Load {
     Parked,
     /// A volume with 100,000 and a million files
     Files,
+    /// 10 and 40 nodes in five countries, with five apps each and the loss of a site; needs root
+    Nodes,
 }
 
 /// A name with its unit, the highest ratio allowed, and the value at one size.
@@ -53,11 +57,12 @@ struct Row {
 pub(crate) async fn run(bocage: &Bocage, args: &Args, json: bool) -> anyhow::Result<ExitCode> {
     let mut rows = Vec::new();
     for load in &args.loads {
-        let subject = &Subject::start(bocage)?;
+        let subject = || Subject::start(bocage);
         let (load, [small, large]) = match load {
-            Load::Containers => ("20 and 200 containers", apps::measure(subject, 20, false).await?),
-            Load::Parked => ("100 and 1,000 parked apps", apps::measure(subject, 100, true).await?),
-            Load::Files => ("100,000 and a million files", files::measure(subject).await?),
+            Load::Containers => ("20 and 200 containers", apps::measure(&subject()?, 20, false).await?),
+            Load::Parked => ("100 and 1,000 parked apps", apps::measure(&subject()?, 100, true).await?),
+            Load::Files => ("100,000 and a million files", files::measure(&subject()?).await?),
+            Load::Nodes => ("10 and 40 nodes", nodes::measure(bocage)?),
         };
         for ((cost, at_most, small), (.., large)) in small.into_iter().zip(large) {
             rows.push(Row { load, cost, small, large, ratio: large / small, at_most });

@@ -109,12 +109,12 @@ pub(super) async fn visit(through: &Node, hosts: &[String]) -> anyhow::Result<()
     Ok(())
 }
 
-fn pids() -> impl Iterator<Item = u32> {
+pub(super) fn pids() -> impl Iterator<Item = u32> {
     fs::read_dir("/proc").into_iter().flatten().filter_map(|it| it.ok()?.file_name().to_str()?.parse().ok())
 }
 
 /// Empty if the process has exited.
-fn read(pid: u32, file: &str) -> String {
+pub(super) fn read(pid: u32, file: &str) -> String {
     fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default()
 }
 

@@ -10,6 +10,7 @@ mod plants;
 mod booking;
 mod backups;
 mod settling;
+mod upgrade;
 mod report;
 mod workload;
 mod harness;
@@ -33,6 +34,7 @@ use self::{
     plants::Plant,
     report::Report,
     session::{Session, Setup},
+    upgrade::Upgrade,
     workload::{Kind, project::Images},
 };
 use crate::{demo::Bocage, random::Random};
@@ -61,6 +63,9 @@ pub(crate) struct Options {
     /// Cause this fault behind the model's back instead of running operations; the checks must report it
     #[arg(long, value_name = "FAULT", conflicts_with_all = ["operations", "steps", "seconds"])]
     plant: Option<Plant>,
+    /// Start the mesh with this binary of the last release, and upgrade it node by node in two thirds of the time
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["plant", "steps"])]
+    upgrade_from: Option<PathBuf>,
     /// Nodes, each with its own operator and site
     #[arg(long, default_value_t = 5, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
     nodes: usize,
@@ -106,13 +111,14 @@ async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64
         with_faults: true,
         with_backups: options.needs_backups(),
         with_history: false,
-        with_caches: true,
+        with_caches: options.upgrade_from.is_none(),
         write_interval: Duration::from_millis(options.write_interval_ms),
         slack: options.slack,
     };
-    let mut session = Session::start(bocage, images, setup).await?;
+    let last_release = options.upgrade_from.as_ref().map(|path| Bocage::at(path.canonicalize()?)).transpose()?;
+    let mut session = Session::start(last_release.as_ref().unwrap_or(bocage), images, setup).await?;
     let mut steps = Vec::new();
-    let violations = run_steps(&mut session, options, seed, &mut steps).await.err().unwrap_or_default();
+    let violations = run_steps(&mut session, bocage, options, seed, &mut steps).await.err().unwrap_or_default();
     let logs = if violations.is_empty() {
         None
     } else {
@@ -131,20 +137,33 @@ async fn run_seed(bocage: &Bocage, images: &Images, options: &Options, seed: u64
 
 async fn run_steps(
     session: &mut Session<'_>,
+    bocage: &Bocage,
     options: &Options,
     seed: u64,
     steps: &mut Vec<&'static str>,
 ) -> Result<(), Vec<Violation>> {
-    session.step("Book the mesh", async |session| book(session, options.needs_group()).await).await?;
+    session.step("Book the mesh", async |session| book(session, options).await).await?;
     if let Some(plant) = options.plant {
         return session.step("Plant a fault", async |session| plant.run(session).await).await;
     }
     let baseline = Usage::measure(session).await.map_err(|error| vec![Violation::from(error)])?;
 
-    let deadline = Instant::now() + Duration::from_secs(options.seconds);
+    let period = Duration::from_secs(options.seconds);
+    let deadline = Instant::now() + period;
+    let mut upgrade = None;
+    if options.upgrade_from.is_some() {
+        let begin = async { Upgrade::begin(session, bocage.path().canonicalize()?, period * 2 / 3).await };
+        upgrade = Some(begin.await.map_err(|error| vec![Violation::from(error)])?);
+    }
     let mut deck = Deck::new(seed, &options.operations);
     for number in 1.. {
-        if options.steps.map_or(Instant::now() >= deadline, |steps| number > steps) {
+        let is_over = options.steps.map_or(Instant::now() >= deadline, |steps| number > steps);
+        if let Some(upgrade) = upgrade.as_mut().filter(|upgrade| upgrade.is_due() || is_over && upgrade.is_unfinished())
+        {
+            upgrade.advance(session, steps).await?;
+            continue;
+        }
+        if is_over {
             break;
         }
         let Some(operation) = deck.deal(&session.model) else { break };
@@ -166,7 +185,8 @@ async fn run_steps(
     session.step("Verify all data", verify).await
 }
 
-async fn book(session: &mut Session<'_>, with_group: bool) -> anyhow::Result<()> {
+async fn book(session: &mut Session<'_>, options: &Options) -> anyhow::Result<()> {
+    let with_group = options.needs_group();
     let postgres = session.images.has_postgres().then_some(Kind::Postgres);
     for kind in [Kind::Bucket, Kind::Site].into_iter().chain(postgres).chain(with_group.then_some(Kind::Group)) {
         ensure!(booking::add_app(session, kind).await?, "an empty mesh has no room for an app of kind {kind:?}");
@@ -176,7 +196,10 @@ async fn book(session: &mut Session<'_>, with_group: bool) -> anyhow::Result<()>
     if session.setup.with_backups {
         backups::set_first(session).await?;
     }
-    checks::availability::require_reserves(session).await
+    if options.upgrade_from.is_none() {
+        checks::availability::require_reserves(session).await?;
+    }
+    Ok(())
 }
 
 impl Options {
@@ -193,10 +216,14 @@ impl Options {
 
     fn replay(&self, bocage: &Bocage, seed: u64, steps: usize) -> String {
         let Self { nodes, memory_mib, write_interval_ms, slack, .. } = self;
+        let length = match &self.upgrade_from {
+            Some(path) => format!("--upgrade-from {} --seconds {}", path.display(), self.seconds),
+            None => format!("--steps {steps}"),
+        };
         let choice = match self.plant {
             Some(plant) => format!("--plant {plant}"),
-            None if self.operations.is_empty() => format!("--steps {steps}"),
-            None => format!("--steps {steps} --operations {}", self.operations.join(",")),
+            None if self.operations.is_empty() => length,
+            None => format!("{length} --operations {}", self.operations.join(",")),
         };
         let databases = self.databases.map(|count| format!(" --databases {count}")).unwrap_or_default();
         let postgres = if self.no_postgres { " --no-postgres" } else { "" };

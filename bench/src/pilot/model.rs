@@ -18,6 +18,8 @@ pub(super) struct Model {
     pub(super) dead: Option<Node>,
     /// How many more operators can go for good, so that a repair still finds a fourth.
     pub(super) spare_operators: usize,
+    /// Some nodes still run the last release.
+    pub(super) is_mixed: bool,
 }
 
 pub(super) struct App {

@@ -63,6 +63,12 @@ impl Cli {
         Self { binary: binary.to_owned(), home: home.to_owned(), environment, journal, entrances: Arc::default() }
     }
 
+    /// Later commands use this binary.
+    pub(crate) fn install(&mut self, binary: &Path) {
+        self.journal.comment(format!("bocage is now {}", binary.display()));
+        binary.clone_into(&mut self.binary);
+    }
+
     pub(crate) fn home(&self) -> &Path {
         &self.home
     }

@@ -10,7 +10,7 @@ use std::{
             process::CommandExt as _,
         },
     },
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
@@ -54,6 +54,8 @@ pub(crate) struct Mesh {
     nodes: Vec<Node>,
     /// By operator. The demo's own record goes stale with the first restart.
     pids: BTreeMap<(String, Process), u32>,
+    /// By operator, for the nodes that no longer start the demo's binary.
+    upgrades: BTreeMap<String, PathBuf>,
     mounts: Mounts,
     /// Renews the demo's claims, so that no other mesh takes the ports of a dead node.
     port_claims: Vec<UnixDatagram>,
@@ -75,8 +77,15 @@ impl Mesh {
         cli.journal.command(format!("bocage demo --detach --bare --operators {nodes} --dir demo"));
         cli.set_entrances(demo.said.nodes.clone());
         let nodes = demo.said.nodes.clone();
-        let mut mesh =
-            Self { cli, nodes, pids: BTreeMap::new(), mounts: Mounts::default(), port_claims: Vec::new(), demo };
+        let mut mesh = Self {
+            cli,
+            nodes,
+            pids: BTreeMap::new(),
+            upgrades: BTreeMap::new(),
+            mounts: Mounts::default(),
+            port_claims: Vec::new(),
+            demo,
+        };
         for node in &mesh.demo.said.nodes {
             mesh.port_claims.extend(claim_ports(node)?);
         }
@@ -123,7 +132,11 @@ impl Mesh {
 
     /// Stops the node's processes in the order of the package's units, as a shutdown would.
     pub(crate) async fn shut_down(&self, node: &Node) -> anyhow::Result<()> {
-        for process in [Process::Runner, Process::VolumeService, Process::Daemon] {
+        self.stop(node, &[Process::Runner, Process::VolumeService, Process::Daemon]).await
+    }
+
+    pub(crate) async fn stop(&self, node: &Node, processes: &[Process]) -> anyhow::Result<()> {
+        for &process in processes {
             if self.pid(node, process).is_some() {
                 self.signal(node, process, Signal::SIGTERM)?;
                 self.await_end(node, process).await?;
@@ -169,6 +182,11 @@ impl Mesh {
         Ok(())
     }
 
+    /// The node's processes use this binary from their next start, as after a package upgrade.
+    pub(crate) fn install(&mut self, node: &Node, binary: &Path) {
+        self.upgrades.insert(node.operator.clone(), binary.to_owned());
+    }
+
     /// Makes the daemon's wall clock run this far ahead. The machine's clock stays as it is.
     pub(crate) fn set_clock(&self, node: &Node, ahead_ms: i64) -> anyhow::Result<()> {
         let setting = format!("ahead_ms = {ahead_ms}");
@@ -191,7 +209,8 @@ impl Mesh {
         let arguments = process.arguments(node);
         self.cli.journal.command(shell_line("bocage", arguments.iter().map(String::as_str)) + " &");
         let log = File::options().append(true).open(process.log(node))?;
-        let mut command = Command::new(self.demo.binary());
+        let binary = self.upgrades.get(&node.operator).map_or(self.demo.binary(), PathBuf::as_path);
+        let mut command = Command::new(binary);
         command.args(&arguments).args(["--color", "never"]).env_remove("BOCAGE_NODE").env_remove("BOCAGE_KEY");
         command.envs(self.cli.environment());
         command.stdin(std::process::Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);

@@ -20,6 +20,10 @@ impl Operation for AwaitRepair {
         model.dead.is_some()
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, _: &mut Random) -> anyhow::Result<()> {
         await_copies(session).await
     }

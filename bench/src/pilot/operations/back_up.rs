@@ -28,6 +28,10 @@ impl Operation for BackUp {
         true
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let app = random.choose(candidates(&session.model)).context("no app has data")?;
         let name = app.name().to_owned();

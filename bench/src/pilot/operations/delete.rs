@@ -25,6 +25,10 @@ impl Operation for Delete {
         model.of_kind(Kind::Sqlite).count() > 1
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let app = random.choose(session.model.of_kind(Kind::Sqlite)).context("no database runs")?;
         let name = app.name().to_owned();

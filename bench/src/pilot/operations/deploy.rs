@@ -20,6 +20,10 @@ impl Operation for Deploy {
         true
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, _: &mut Random) -> anyhow::Result<()> {
         booking::fill(session).await
     }

@@ -39,6 +39,10 @@ impl Operation for KillNode {
         model.dead.is_none()
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let victim = failure::choose_host(session, random).await?;
         expect(session, &victim).await?;

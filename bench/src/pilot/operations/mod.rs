@@ -89,6 +89,11 @@ pub(super) trait Operation {
         false
     }
 
+    /// Whether the last release promised all that this operation checks, so that it may run during an upgrade.
+    fn suits_mixed_versions(&self) -> bool {
+        false
+    }
+
     /// Acts on the mesh, changes the model to match, and allows the outages that it may cause.
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()>;
 }
@@ -112,11 +117,12 @@ impl Deck {
 
     /// The first card that applies, from a new deck if there is none. `None` if no operation applies.
     pub(super) fn deal(&mut self, model: &Model) -> Option<&'static dyn Operation> {
-        if !self.cards.iter().any(|card| card.applies(model)) {
+        let applies = |card: &&dyn Operation| card.applies(model) && (!model.is_mixed || card.suits_mixed_versions());
+        if !self.cards.iter().any(applies) {
             let mut unshuffled = self.operations.clone();
             self.cards = std::iter::from_fn(|| self.random.take(&mut unshuffled)).collect();
         }
-        let position = self.cards.iter().position(|card| card.applies(model))?;
+        let position = self.cards.iter().position(applies)?;
         Some(self.cards.remove(position))
     }
 }
@@ -140,6 +146,14 @@ mod tests {
         assert_eq!(deal(1, &[], 30), deal(1, &[], 30));
         assert_ne!(deal(1, &[], 30), deal(2, &[], 30));
         assert_eq!(BTreeSet::from_iter(deal(1, &[], applicable.len())), applicable);
+    }
+
+    #[test]
+    fn an_upgrade_limits_the_operations_until_it_is_over() {
+        let mut deck = Deck::new(1, &[]);
+        let mixed = Model { is_mixed: true, ..Model::default() };
+        assert!((0..30).all(|_| deck.deal(&mixed).unwrap().suits_mixed_versions()));
+        assert!((0..30).any(|_| !deck.deal(&Model::default()).unwrap().suits_mixed_versions()));
     }
 
     #[test]

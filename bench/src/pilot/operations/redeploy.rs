@@ -27,6 +27,10 @@ impl Operation for Redeploy {
         candidates(model).next().is_some()
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let (project, tenant) = next_release(session, random)?;
         booking::deploy(session, &project, tenant).await.map(drop)

@@ -27,6 +27,10 @@ impl Operation for ReturnNode {
         model.dead.is_some()
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, _: &mut Random) -> anyhow::Result<()> {
         revive(session).await
     }
@@ -40,7 +44,7 @@ pub(crate) async fn revive(session: &mut Session<'_>) -> anyhow::Result<()> {
 }
 
 /// Sends clients to the node again, once its edge has learnt where the apps run.
-pub(super) async fn reopen(session: &Session<'_>, node: &Node) -> anyhow::Result<()> {
+pub(crate) async fn reopen(session: &Session<'_>, node: &Node) -> anyhow::Result<()> {
     for app in session.model.serving() {
         let serves = async || {
             app.endpoint.release(&node.edge).await?;

@@ -33,6 +33,10 @@ impl Operation for Unpack {
         true
     }
 
+    fn suits_mixed_versions(&self) -> bool {
+        true
+    }
+
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let app = random.choose(candidates(&session.model)).context("no database has backups")?;
         recall::verify(session, app).await?;

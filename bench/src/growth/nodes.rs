@@ -1,0 +1,210 @@
+//! What a node costs in a mesh of five countries with five apps for each node, and through the loss of a site.
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::Path,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, ensure};
+use bocage_links::Link;
+use bocage_processes::{EDGE, Seat};
+use bocage_protocol::resources::Site;
+use futures::future::join_all;
+
+use super::{
+    Cost,
+    subject::{pids, read},
+};
+use crate::{
+    client::Client,
+    demo::Bocage,
+    fire::is_whole,
+    machines::{Machines, until},
+    process::{metric_at, process_cpu_s},
+    table::count,
+};
+
+const SIZES: [usize; 2] = [10, 40];
+/// A node's cost may not grow faster than the mesh.
+const RATIO_MAX: f64 = 4.0;
+const COUNTRIES: [&str; 5] = ["FR", "DE", "BE", "NL", "ES"];
+const SITES_PER_COUNTRY: usize = 2;
+const APPS_PER_NODE: usize = 5;
+const VOTERS: usize = 3;
+const ONE_WAY_DELAY: Duration = Duration::from_millis(10);
+/// Until cells are quiescent, and then the length of the idle measurement.
+const REST: Duration = Duration::from_mins(1);
+const WRITE_PATIENCE: Duration = Duration::from_mins(2);
+/// On each node's own host.
+const CONTROL: &str = "127.0.0.1:8081";
+
+struct App {
+    name: String,
+    hostname: String,
+}
+
+struct Trial<'a> {
+    machines: Machines<'a>,
+    /// Of the daemons, by node.
+    pids: Vec<u32>,
+    apps: Vec<App>,
+}
+
+pub(super) fn measure(bocage: &Bocage) -> anyhow::Result<[Vec<Cost>; 2]> {
+    let [small, large] = SIZES;
+    Ok([measure_at(bocage, small)?, measure_at(bocage, large)?])
+}
+
+fn measure_at(bocage: &Bocage, nodes: usize) -> anyhow::Result<Vec<Cost>> {
+    let machines = Machines::start_at(bocage, seats(nodes)?, (1, Link::taking(ONE_WAY_DELAY)), |mesh| mesh)?;
+    let pids = (0..nodes).map(|node| daemon_in(&machines.mesh.folder(node))).collect::<anyhow::Result<_>>()?;
+    let mut trial = Trial { machines, pids, apps: Vec::new() };
+    let costs = trial.run().inspect_err(|error| trial.machines.show_logs(error))?;
+    Ok(costs.into_iter().map(|(name, value)| (name, RATIO_MAX, value)).collect())
+}
+
+/// Each node has an operator of its own. Countries take turns, and within one its sites do.
+fn seats(nodes: usize) -> anyhow::Result<Vec<Seat>> {
+    let seat = |node: usize| {
+        let country = COUNTRIES[node % COUNTRIES.len()];
+        let hall = node / COUNTRIES.len() % SITES_PER_COUNTRY;
+        let name = format!("node-{node}");
+        let site = Site(format!("{}-{hall}", country.to_lowercase()));
+        Ok(Seat { operator: name.clone(), name, jurisdiction: country.parse()?, site })
+    };
+    (0..nodes).map(seat).collect()
+}
+
+fn daemon_in(folder: &Path) -> anyhow::Result<u32> {
+    let runs_there = |pid: &u32| read(*pid, "cmdline").split('\0').any(|argument| Path::new(argument) == folder);
+    pids().find(runs_there).with_context(|| format!("no daemon runs in {}", folder.display()))
+}
+
+impl Trial<'_> {
+    fn run(&mut self) -> anyhow::Result<Vec<(&'static str, f64)>> {
+        let began_cpu_s = self.cpu_s()?;
+        self.deploy_all()?;
+        let apps = count(self.apps.len());
+        let deployed_cpu_s = self.cpu_s()?;
+        self.write_all("before")?;
+        let written_cpu_s = self.cpu_s()?;
+
+        let mut costs = vec![
+            ("A deploy, ms of CPU at all nodes", (deployed_cpu_s - began_cpu_s) / apps * 1e3),
+            ("An app's first write, ms of CPU at all nodes", (written_cpu_s - deployed_cpu_s) / apps * 1e3),
+        ];
+        costs.extend(self.idle()?);
+        costs.extend(self.lose_site()?);
+        Ok(costs)
+    }
+
+    /// Each app is at home in two countries, and so has four sites to choose from.
+    fn deploy_all(&mut self) -> anyhow::Result<()> {
+        let nodes = self.pids.len();
+        for number in 0..nodes * APPS_PER_NODE {
+            let [first, second] = [number, number + 1].map(|country| COUNTRIES[country % COUNTRIES.len()]);
+            let name = format!("app-{number}");
+            let hostname = self.machines.deploy(number % nodes, &name, &format!("home = ['{first}', '{second}']\n"))?;
+            self.apps.push(App { name, hostname });
+        }
+        Ok(())
+    }
+
+    /// The mean of all nodes.
+    fn idle(&self) -> anyhow::Result<[(&'static str, f64); 4]> {
+        sleep(REST);
+        let (began_frames, began_cpu_s, began) = (self.frames()?, self.cpu_s()?, Instant::now());
+        sleep(REST);
+        let node_seconds = count(self.pids.len()) * began.elapsed().as_secs_f64();
+        let (cpu_s, frames) = (self.cpu_s()? - began_cpu_s, self.frames()? - began_frames);
+
+        let (mut memory_kib, mut descriptors) = (0.0, 0);
+        for pid in &self.pids {
+            let status = read(*pid, "status");
+            let anonymous = status.split_once("RssAnon:").and_then(|(_, rest)| rest.split_whitespace().next());
+            memory_kib += anonymous.context("a daemon has ended")?.parse::<f64>()?;
+            descriptors += fs::read_dir(format!("/proc/{pid}/fd"))?.count();
+        }
+        let nodes = count(self.pids.len());
+        Ok([
+            ("An idle node, % of a core", cpu_s / node_seconds * 100.0),
+            ("An idle node, frames a second", frames / node_seconds),
+            ("An idle node, MiB of anonymous memory", memory_kib / 1024.0 / nodes),
+            ("An idle node, descriptors", count(descriptors) / nodes),
+        ])
+    }
+
+    /// Kills a tenth of the nodes, and fails if an acknowledged write is lost or a replica is not replaced.
+    fn lose_site(&self) -> anyhow::Result<[(&'static str, f64); 2]> {
+        let mesh = &self.machines.mesh;
+        let seats = mesh.seats();
+        let victims: Vec<usize> = (0..seats.len()).filter(|node| seats[*node].site == seats[0].site).collect();
+        let dead_ids: Vec<String> = victims.iter().map(|node| mesh.id(*node).to_string()).collect();
+        let dead: BTreeSet<&str> = dead_ids.iter().map(String::as_str).collect();
+        let lost_at = victims.iter().map(|node| mesh.kill(*node)).min().context("a site has a node")?;
+
+        self.write_all("after")?;
+        let writable = lost_at.elapsed();
+        for app in &self.apps {
+            let has_voters =
+                || Ok(is_whole(&self.machines.ask(self.survivor(), &["status", &app.name])?, VOTERS, &dead));
+            until(&format!("{} has three voters again", app.name), has_voters)?;
+        }
+        let repaired = lost_at.elapsed();
+        for app in &self.apps {
+            let entries = self.on(self.survivor(), Client::new(EDGE, &app.hostname).entries())??;
+            let texts: Vec<_> = entries.iter().map(|entry| &*entry.text).collect();
+            ensure!(texts == ["before", "after"], "{} has the entries {texts:?} after two writes", app.name);
+        }
+        Ok([
+            ("A site is lost: s until every app has taken a write", writable.as_secs_f64()),
+            ("A site is lost: s until `status` has shown three voters for every app", repaired.as_secs_f64()),
+        ])
+    }
+
+    /// A node of another country than the site that is lost.
+    fn survivor(&self) -> usize {
+        self.pids.len() - 1
+    }
+
+    /// Writes to all apps at once, each until it acknowledges.
+    fn write_all(&self, text: &str) -> anyhow::Result<()> {
+        let write = async |app: &App| {
+            let mut client = Client::new(EDGE, &app.hostname);
+            let written = tokio::time::timeout(WRITE_PATIENCE, client.sign(text)).await;
+            written.map(drop).with_context(|| format!("{} takes no write", app.name))
+        };
+        self.on(self.survivor(), async { join_all(self.apps.iter().map(write)).await })?.into_iter().collect()
+    }
+
+    fn cpu_s(&self) -> anyhow::Result<f64> {
+        self.pids.iter().map(|pid| process_cpu_s(*pid)).sum()
+    }
+
+    fn frames(&self) -> anyhow::Result<f64> {
+        (0..self.pids.len()).map(|node| self.on(node, metric_at(CONTROL, "bocage_frames_out"))?).sum()
+    }
+
+    /// Runs requests on a node's host, where its ports are.
+    fn on<T: Send>(&self, node: usize, requests: impl Future<Output = T> + Send) -> anyhow::Result<T> {
+        let run = || Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(requests));
+        self.machines.mesh.host(node).namespace.within(run)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_sizes_have_five_countries_and_lose_a_tenth_with_a_site() {
+        for nodes in SIZES {
+            let seats = seats(nodes).unwrap();
+            assert_eq!(seats.iter().map(|seat| seat.jurisdiction).collect::<BTreeSet<_>>().len(), 5);
+            assert_eq!(seats.iter().filter(|seat| seat.site == seats[0].site).count(), nodes / 10);
+            assert_ne!(seats[nodes - 1].jurisdiction, seats[0].jurisdiction);
+        }
+    }
+}
