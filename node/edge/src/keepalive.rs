@@ -4,6 +4,9 @@
 //!
 //! A request that is written just as the app closes an idle connection fails, and cannot be sent again, because the app
 //! may have read it. So the pool learns how long the app keeps connections open, and reuses one only well within that.
+//!
+//! Some servers, such as `httpd` of `BusyBox` for a CGI script, close after every response without announcing it. Their
+//! connections stay open for a moment, so a short pause proves nothing until the app has shown that it keeps any.
 
 use std::{
     future::poll_fn,
@@ -27,6 +30,8 @@ use crate::{Body, PARSED_FIELDS_MAX, PeerStream, woken::Woken};
 pub(super) const POOLED_MAX: Duration = Duration::from_millis(1_500);
 /// The keep-alive time-out that an app is taken to have at least, until its connections show more or less.
 const ASSUMED_KEEP_ALIVE: Duration = Duration::from_millis(100);
+/// A server that closes after each response has done so by then, even on a busy node.
+const CLOSING_MAX: Duration = Duration::from_millis(250);
 
 pub(super) type Connect = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> + Send + Sync>;
 
@@ -50,25 +55,31 @@ struct KeepAlive {
     survived: Duration,
     /// Half of that, because a busy app closes late and a busy node notices late.
     reusable_for: Duration,
+    /// Whether a connection has carried a second request, or has survived [`CLOSING_MAX`].
+    is_proven: bool,
 }
 
 impl Default for KeepAlive {
     fn default() -> Self {
-        Self::at_least(ASSUMED_KEEP_ALIVE)
+        Self { is_proven: false, ..Self::at_least(ASSUMED_KEEP_ALIVE) }
     }
 }
 
 impl KeepAlive {
     fn at_least(survived: Duration) -> Self {
-        Self { survived, reusable_for: POOLED_MAX.min(survived / 2) }
+        Self { survived, reusable_for: POOLED_MAX.min(survived / 2), is_proven: true }
     }
 
     fn observe(&mut self, pause: Duration, is_open: bool) {
-        if is_open && pause > self.survived {
+        if is_open && pause > self.survived && (self.is_proven || pause >= CLOSING_MAX) {
             *self = Self::at_least(pause);
-        } else if !is_open && pause < self.survived {
-            *self = Self::at_least(Duration::ZERO);
+        } else if !is_open && (pause < self.survived || !self.is_proven) {
+            self.forget();
         }
+    }
+
+    fn forget(&mut self) {
+        (self.survived, self.reusable_for) = (Duration::ZERO, Duration::ZERO);
     }
 }
 
@@ -76,6 +87,8 @@ struct Connection {
     sender: http1::SendRequest<Body>,
     /// `None` once it has closed or was upgraded.
     driver: Option<Woken<BoxFuture<'static, ()>>>,
+    /// It has carried more than one request.
+    was_reused: bool,
 }
 
 pub(super) enum Failure {
@@ -111,6 +124,7 @@ impl Connections {
             };
             match sent {
                 Ok(response) => {
+                    connection.was_reused = is_reused;
                     self.finish(connection);
                     return Ok(response);
                 }
@@ -133,7 +147,7 @@ impl Connections {
                 tracing::trace!(%error, "a connection to a container failed");
             }
         };
-        Some(Connection { sender, driver: Some(Woken::new(Box::pin(driver))) })
+        Some(Connection { sender, driver: Some(Woken::new(Box::pin(driver))), was_reused: false })
     }
 
     fn take(&self) -> Option<Connection> {
@@ -155,7 +169,7 @@ impl Connections {
 
     fn forget_keep_alive(&self) {
         if let Some(idle) = &self.idle {
-            lock(idle).keep_alive = KeepAlive::at_least(Duration::ZERO);
+            lock(idle).keep_alive.forget();
         }
     }
 
@@ -200,6 +214,7 @@ fn keep(idle: Option<&Arc<Mutex<Idle>>>, connection: Connection) {
     let Some((shared, driver)) = idle.zip(connection.driver.as_ref()) else { return };
     driver.detach();
     let mut idle = lock(shared);
+    idle.keep_alive.is_proven |= connection.was_reused;
     idle.connections.push((connection, Instant::now()));
     if !std::mem::replace(&mut idle.is_swept, true) {
         tokio::spawn(sweep(Arc::downgrade(shared)));
@@ -294,6 +309,28 @@ mod tests {
             keep_alive.observe(Duration::from_millis(pause_ms), is_open);
             assert_eq!(keep_alive.reusable_for.as_millis(), reusable_ms, "after {pause_ms} ms");
         }
+    }
+
+    #[test]
+    fn a_server_that_closes_after_each_response_gets_no_second_request_on_a_connection() {
+        let mut keep_alive = KeepAlive::default();
+        for (pause_ms, is_open, reusable_ms) in
+            [(500, false, 0), (3, true, 0), (40, true, 0), (200, true, 0), (5, false, 0), (750, true, 375)]
+        {
+            keep_alive.observe(Duration::from_millis(pause_ms), is_open);
+            assert_eq!(keep_alive.reusable_for.as_millis(), reusable_ms, "after {pause_ms} ms");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_second_response_proves_that_the_app_keeps_connections() {
+        let (pool, mut accepted) = pool(true);
+        idle_of(&pool).keep_alive = KeepAlive { is_proven: false, ..KeepAlive::at_least(POOLED_MAX * 2) };
+        let (_, app) = tokio::join!(ask(&pool), async { answer(accepted.recv().await.unwrap(), WHOLE).await });
+        assert!(!idle_of(&pool).keep_alive.is_proven);
+        let (second, _app) = tokio::join!(ask(&pool), answer(app, WHOLE));
+        second.ok().unwrap().collect().await.unwrap();
+        assert!(idle_of(&pool).keep_alive.is_proven);
     }
 
     #[tokio::test]
