@@ -2,6 +2,7 @@
 # shellcheck shell=bash
 exec </dev/null
 source scripts/setup.sh
+source .ci/suites.sh
 
 mkdir -p "$cache"
 cache=$(realpath "$cache")
@@ -108,9 +109,14 @@ pip_install() {
 }
 
 # counted COMMAND...: runs tests, and fails if none ran. It repeats failures last, where a truncated log keeps them.
+# The step's output and nextest's report, which has each test's time, stay in the cache until its next run.
 counted() {
-    local log="$CARGO_TARGET_DIR/ci-tests.log" status=0
+    local log="$cache/reports/$current.log" junit=target/nextest/default/junit.xml status=0
+    mkdir -p "$cache/reports"
     "$@" 2>&1 | tee "$log" || status=$?
+    [[ ! -e "$junit" ]] || mv "$junit" "$cache/reports/$current.xml"
+    echo "The slowest tests:"
+    sed -En 's/^ +(PASS|FAIL) \[ *([0-9]+)\.[0-9]+s\] \([ 0-9/]+\)/\2 s/p' "$log" | sort -urn | sed -n 1,10p
     if ((status != 0)); then
         sed -En '/^failures:$/,/^test result: /p; /^ +Summary \[/,/^error: test run failed/p' "$log" |
             grep -A 15 ' panicked at ' || true
