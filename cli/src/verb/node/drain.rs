@@ -146,7 +146,8 @@ fn refused(held: &[Held]) -> Failure {
          failure: {named}. The node is still running and draining"
     );
     Failure::new(Exit::Partial, "not-drained", what).next(
-        "run `bocage node drain` with --deadline 1h to wait longer, --as-crash to accept the risk, or --undo to cancel",
+        "if no other node has room for them, ask another operator to raise their offer; then run `bocage node drain` \
+         with --deadline 1h to wait longer, --as-crash to accept the risk, or --undo to cancel",
     )
 }
 
