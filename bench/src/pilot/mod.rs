@@ -142,19 +142,23 @@ async fn run_steps(
     seed: u64,
     steps: &mut Vec<&'static str>,
 ) -> Result<(), Vec<Violation>> {
-    session.step("Book the mesh", async |session| book(session, options).await).await?;
+    let period = Duration::from_secs(options.seconds);
+    let mut upgrade = None;
+    let prepare = async |session: &mut Session<'_>| {
+        book(session, options.needs_group()).await?;
+        if options.upgrade_from.is_none() {
+            return checks::availability::require_reserves(session).await;
+        }
+        upgrade = Some(Upgrade::begin(session, bocage.path().canonicalize()?, period * 2 / 3).await?);
+        Ok(())
+    };
+    session.step("Book the mesh", prepare).await?;
     if let Some(plant) = options.plant {
         return session.step("Plant a fault", async |session| plant.run(session).await).await;
     }
     let baseline = Usage::measure(session).await.map_err(|error| vec![Violation::from(error)])?;
 
-    let period = Duration::from_secs(options.seconds);
     let deadline = Instant::now() + period;
-    let mut upgrade = None;
-    if options.upgrade_from.is_some() {
-        let begin = async { Upgrade::begin(session, bocage.path().canonicalize()?, period * 2 / 3).await };
-        upgrade = Some(begin.await.map_err(|error| vec![Violation::from(error)])?);
-    }
     let mut deck = Deck::new(seed, &options.operations);
     for number in 1.. {
         let is_over = options.steps.map_or(Instant::now() >= deadline, |steps| number > steps);
@@ -185,8 +189,7 @@ async fn run_steps(
     session.step("Verify all data", verify).await
 }
 
-async fn book(session: &mut Session<'_>, options: &Options) -> anyhow::Result<()> {
-    let with_group = options.needs_group();
+async fn book(session: &mut Session<'_>, with_group: bool) -> anyhow::Result<()> {
     let postgres = session.images.has_postgres().then_some(Kind::Postgres);
     for kind in [Kind::Bucket, Kind::Site].into_iter().chain(postgres).chain(with_group.then_some(Kind::Group)) {
         ensure!(booking::add_app(session, kind).await?, "an empty mesh has no room for an app of kind {kind:?}");
@@ -195,9 +198,6 @@ async fn book(session: &mut Session<'_>, options: &Options) -> anyhow::Result<()
     ensure!(session.model.of_kind(Kind::Sqlite).next().is_some(), "no SQLite database fits: raise --memory-mib");
     if session.setup.with_backups {
         backups::set_first(session).await?;
-    }
-    if options.upgrade_from.is_none() {
-        checks::availability::require_reserves(session).await?;
     }
     Ok(())
 }
