@@ -118,6 +118,8 @@ fn a_remote_cache_has_no_secrets_and_serves_through_a_cut_and_a_restart() {
     let blog = Blog::deploy("{paths: {/: 2s}, stale: 1h, at: [CN]}");
     let (mesh, abroad) = (&blog.mesh, blog.mesh.field(CHINA, "dir"));
     assert!(mesh.sh("bocage plan").contains("passwords too, is decrypted in CN"));
+    let at_home = mesh.sh("sed 's/at: .CN./at: [DE]/' compose.yaml >at-home.yaml; bocage plan at-home.yaml");
+    assert!(at_home.contains("a replica in DE is the cache there") && !at_home.contains("decrypted"), "{at_home}");
     blog.await_state("", "Pages are also cached at elder");
     mesh.await_output("bocage evidence blog", "cached pages and TLS keys");
     blog.await_cached(CHINA, "first");

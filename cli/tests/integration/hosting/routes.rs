@@ -102,7 +102,7 @@ fn a_sticky_route_keeps_a_visitor_with_one_instance_of_an_app_or_a_tier() {
     let store = format!("  store: {{image: '{busybox}', volumes: ['data:/data']}}\nvolumes: {{data: }}");
     for (name, others) in [("alone", ""), ("group", &*store)] {
         let file = format!(
-            "name: {name}\nx-bocage: {{routes: [{{to: 'web:80', sticky: true}}]}}\nservices:
+            "name: {name}\nx-bocage: {{routes: [{{to: 'web:80', sticky: true}}], cache: {{paths: {{/assets: 1h}}}}}}\nservices:
   web: {{image: '{busybox}', command: [sh, -c, 'hostname >/www/index.html; httpd -f -h /www'], deploy: {{replicas: 2}}}}
 {others}"
         );
@@ -121,5 +121,12 @@ fn a_sticky_route_keeps_a_visitor_with_one_instance_of_an_app_or_a_tier() {
             }
         }
         assert!(get(0, &format!("bocage_instance={cell}-9")).contains("set-cookie: bocage_instance="));
+        if name == "group" {
+            let newcomers = [(); 4].map(|()| get(0, "a=1"));
+            let reaches = |instance| newcomers.iter().any(|response| response.ends_with(instance));
+            assert!(reaches("web-1\n") && reaches("web-2\n"), "new visitors take turns: {newcomers:?}");
+        }
     }
+    // Only the main app has a cache.
+    mesh.sh("bocage cache purge group-web");
 }
