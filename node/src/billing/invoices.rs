@@ -126,5 +126,6 @@ fn nothing_left(request: &InvoiceRequest, all: &[Invoice]) -> Refusal {
     let last = all.iter().rfind(|it| request.continues(it));
     let hint = last.map(|it| format!("; to write the last invoice again: bocage invoice --number {}", it.number));
     let hint = hint.unwrap_or_default();
-    Refusal::definite(Code::Conflict, format!("{buyer} has no signed statements left to invoice{hint}"))
+    let period = if request.order.through.is_some() { " up to that month (omit --period for later ones)" } else { "" };
+    Refusal::definite(Code::Conflict, format!("{buyer} has no signed statements left to invoice{period}{hint}"))
 }

@@ -163,9 +163,12 @@ impl Own {
                 ports.entry(ip).or_default().insert(port);
             }
         }
+        // The node can dial from a further port itself, so only an address that it does not have shows a NAT.
+        let is_own =
+            |ip: &str| self.listening.iter().any(|it| it.split_once("/udp/").is_some_and(|(own, _)| own == ip));
         match () {
             () if ports.is_empty() => Nat::Unknown,
-            () if ports.values().any(|ports| ports.len() > 1) => Nat::Shifting,
+            () if ports.iter().any(|(ip, ports)| ports.len() > 1 && !is_own(ip)) => Nat::Shifting,
             () if self.observed.values().any(|address| self.listening.contains(address)) => Nat::None,
             () if self.observed.len() > 1 => Nat::Steady,
             () => Nat::Unknown,
@@ -314,6 +317,15 @@ mod tests {
         assert_eq!(own.nat(), Nat::Steady);
         own.is_seen(peer(3), "/ip4/198.51.100.1/udp/32768/quic-v1".into());
         assert_eq!(own.nat(), Nat::Shifting);
+    }
+
+    #[test]
+    fn a_second_port_at_the_nodes_own_address_is_no_nat() {
+        let (mut own, public) = (Own::default(), "/ip4/198.51.100.1/udp/4001/quic-v1");
+        own.listens(public.into());
+        own.is_seen(peer(1), public.into());
+        own.is_seen(peer(2), "/ip4/198.51.100.1/udp/32768/quic-v1".into());
+        assert_eq!(own.nat(), Nat::None);
     }
 
     #[test]

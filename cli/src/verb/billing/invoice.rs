@@ -204,6 +204,9 @@ fn write(invoice: &Issued, directory: &Path, extension: &str, text: &str) -> Res
     let path = directory.join(number.replace(|c: char| !c.is_ascii_alphanumeric(), "-")).with_extension(extension);
     let is_taken = number != "DRAFT" && fs::read(&path).is_ok_and(|there| there != text.as_bytes());
     let written = if is_taken { Err(std::io::ErrorKind::AlreadyExists.into()) } else { durable::write(&path, text) };
-    let next = format!("write it to another directory: bocage invoice --number {number} --out DIR");
+    let next = match &number[..] {
+        "DRAFT" => "write it to another directory with --out DIR".to_owned(),
+        _ => format!("{number} is issued; write it to another directory: bocage invoice --number {number} --out DIR"),
+    };
     written.map(|()| path.display().to_string()).map_err(|error| Failure::io(path.display(), &error).next(next))
 }
