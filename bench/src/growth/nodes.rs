@@ -11,7 +11,7 @@ use anyhow::{Context as _, ensure};
 use bocage_links::Link;
 use bocage_processes::{EDGE, Seat};
 use bocage_protocol::resources::Site;
-use futures::future::join_all;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{
     Cost,
@@ -37,6 +37,8 @@ const ONE_WAY_DELAY: Duration = Duration::from_millis(10);
 /// Until cells are quiescent, and then the length of the idle measurement.
 const REST: Duration = Duration::from_mins(1);
 const WRITE_PATIENCE: Duration = Duration::from_mins(2);
+/// All nodes and their emulated links share one machine. Waking every app at once delays its packets for seconds.
+const WRITES_AT_ONCE: usize = 4;
 /// On each node's own host.
 const CONTROL: &str = "127.0.0.1:8081";
 
@@ -82,6 +84,14 @@ fn daemon_in(folder: &Path) -> anyhow::Result<u32> {
     pids().find(runs_there).with_context(|| format!("no daemon runs in {}", folder.display()))
 }
 
+impl App {
+    async fn write(&self, text: &str) -> anyhow::Result<()> {
+        let mut client = Client::new(EDGE, &self.hostname);
+        let written = tokio::time::timeout(WRITE_PATIENCE, client.sign(text)).await;
+        written.map(drop).with_context(|| format!("{} takes no write {text:?}", self.name))
+    }
+}
+
 impl Trial<'_> {
     fn run(&mut self) -> anyhow::Result<Vec<(&'static str, f64)>> {
         let began_cpu_s = self.cpu_s()?;
@@ -96,6 +106,7 @@ impl Trial<'_> {
             ("An app's first write, ms of CPU at all nodes", (written_cpu_s - deployed_cpu_s) / apps * 1e3),
         ];
         costs.extend(self.idle()?);
+        eprintln!("{} nodes, before the loss of a site: {costs:.2?}", self.pids.len());
         costs.extend(self.lose_site()?);
         Ok(costs)
     }
@@ -169,14 +180,10 @@ impl Trial<'_> {
         self.pids.len() - 1
     }
 
-    /// Writes to all apps at once, each until it acknowledges.
+    /// Writes to every app, until it acknowledges.
     fn write_all(&self, text: &str) -> anyhow::Result<()> {
-        let write = async |app: &App| {
-            let mut client = Client::new(EDGE, &app.hostname);
-            let written = tokio::time::timeout(WRITE_PATIENCE, client.sign(text)).await;
-            written.map(drop).with_context(|| format!("{} takes no write", app.name))
-        };
-        self.on(self.survivor(), async { join_all(self.apps.iter().map(write)).await })?.into_iter().collect()
+        let writes: Vec<_> = self.apps.iter().map(|app| app.write(text)).collect();
+        self.on(self.survivor(), stream::iter(writes).buffer_unordered(WRITES_AT_ONCE).try_collect())?
     }
 
     fn cpu_s(&self) -> anyhow::Result<f64> {
