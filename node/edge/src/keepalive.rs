@@ -61,7 +61,7 @@ struct KeepAlive {
 
 impl Default for KeepAlive {
     fn default() -> Self {
-        Self { is_proven: false, ..Self::at_least(ASSUMED_KEEP_ALIVE) }
+        Self { survived: ASSUMED_KEEP_ALIVE, reusable_for: ASSUMED_KEEP_ALIVE / 2, is_proven: false }
     }
 }
 

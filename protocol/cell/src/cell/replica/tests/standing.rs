@@ -90,8 +90,10 @@ fn what_a_copy_has_proven_is_as_old_as_its_question_and_a_cut_proves_nothing() {
 
 #[test]
 fn a_cell_with_a_far_copy_falls_asleep_and_its_copy_with_it() {
-    let far = Knobs { away_us: 120_000, ..Knobs::default() };
-    let mut world = world(far, 1);
+    // It lacks no copy, or it would wake to search for one.
+    let far = Knobs { places: true, away: vec!["NL"], away_us: 120_000, ..Knobs::default() };
+    let mut world = World::new(7, 3, 1, far);
+    assert!(world.run_until(Duration::from_mins(1), |world| standing(world).is_some()).is_some());
     // The snapshot that it started from is on offer for a minute.
     for round in 1..25 {
         world.run(Duration::from_secs(3));
