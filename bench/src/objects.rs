@@ -20,6 +20,7 @@ use crate::{
     client::Client,
     demo::{self, Bocage, Demo, Node},
     peers::s3::{BUCKET, Key, S3_CLIENTS},
+    process::anonymous_kib,
     table::{Figure, median},
 };
 
@@ -186,11 +187,8 @@ impl Bucket {
 
     /// Of each daemon, or 0 while it is stopped.
     fn memory_mib(&self) -> Vec<f64> {
-        let kib = |node| {
-            let status = fs::read_to_string(format!("/proc/{}/status", daemon(node)?)).ok()?;
-            status.split_once("RssAnon:")?.1.split_whitespace().next()?.parse::<f64>().ok()
-        };
-        self.demo.said.nodes.iter().map(|node| kib(node).unwrap_or(0.0) / 1024.0).collect()
+        let kib = |node| anonymous_kib(daemon(node)?).ok();
+        self.demo.said.nodes.iter().map(|node| kib(node).map_or(0.0, f64::from) / 1024.0).collect()
     }
 }
 

@@ -9,8 +9,18 @@ use crate::{client::Client, demo::Node};
 const TICKS_A_SECOND: f64 = 100.0;
 
 pub(crate) fn resident_kib(node: &Node) -> anyhow::Result<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
+    status_kib(node.pid, "VmRSS:").map(f64::from)
+}
+
+/// Resident memory without mapped files.
+pub(crate) fn anonymous_kib(pid: u32) -> anyhow::Result<u32> {
+    status_kib(pid, "RssAnon:")
+}
+
+fn status_kib(pid: u32, label: &str) -> anyhow::Result<u32> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix(label));
+    let line = line.with_context(|| format!("process {pid} has ended"))?;
     Ok(line.trim().trim_end_matches("kB").trim().parse()?)
 }
 

@@ -22,7 +22,7 @@ use crate::{
     demo::Bocage,
     fire::is_whole,
     machines::{Machines, until},
-    process::{metric_at, process_cpu_s},
+    process::{anonymous_kib, metric_at, process_cpu_s},
     table::count,
 };
 
@@ -85,30 +85,48 @@ fn daemon_in(folder: &Path) -> anyhow::Result<u32> {
 }
 
 impl App {
-    async fn write(&self, text: &str) -> anyhow::Result<()> {
-        let mut client = Client::new(EDGE, &self.hostname);
+    /// Returns how long the app took to acknowledge.
+    async fn write(&self, text: &str) -> anyhow::Result<Duration> {
+        let (mut client, began) = (Client::new(EDGE, &self.hostname), Instant::now());
         let written = tokio::time::timeout(WRITE_PATIENCE, client.sign(text)).await;
-        written.map(drop).with_context(|| format!("{} takes no write {text:?}", self.name))
+        written.map(|_| began.elapsed()).with_context(|| format!("{} takes no write {text:?}", self.name))
     }
 }
 
 impl Trial<'_> {
     fn run(&mut self) -> anyhow::Result<Vec<(&'static str, f64)>> {
-        let began_cpu_s = self.cpu_s()?;
-        self.deploy_all()?;
-        let apps = count(self.apps.len());
-        let deployed_cpu_s = self.cpu_s()?;
-        self.write_all("before")?;
-        let written_cpu_s = self.cpu_s()?;
+        let idle_cores = self.idle_cores()?;
+        let deploys_cpu_s = self.added_cpu_s(idle_cores, Self::deploy_all)?;
+        let writes_cpu_s = self.added_cpu_s(idle_cores, |trial| trial.write_all("before").map(drop))?;
 
+        let apps = count(self.apps.len());
         let mut costs = vec![
-            ("A deploy, ms of CPU at all nodes", (deployed_cpu_s - began_cpu_s) / apps * 1e3),
-            ("An app's first write, ms of CPU at all nodes", (written_cpu_s - deployed_cpu_s) / apps * 1e3),
+            ("A deploy, ms of CPU at all nodes", deploys_cpu_s / apps * 1e3),
+            ("An app's first write, ms of CPU at all nodes", writes_cpu_s / apps * 1e3),
         ];
         costs.extend(self.idle()?);
         eprintln!("{} nodes, before the loss of a site: {costs:.2?}", self.pids.len());
         costs.extend(self.lose_site()?);
         Ok(costs)
+    }
+
+    /// What all daemons use together, once they have settled.
+    fn idle_cores(&self) -> anyhow::Result<f64> {
+        sleep(REST / 2);
+        let (began_cpu_s, began) = (self.cpu_s()?, Instant::now());
+        sleep(REST / 2);
+        Ok((self.cpu_s()? - began_cpu_s) / began.elapsed().as_secs_f64())
+    }
+
+    /// The daemons' CPU time during `work`, less what they would have used without it.
+    fn added_cpu_s(
+        &mut self,
+        idle_cores: f64,
+        work: impl FnOnce(&mut Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<f64> {
+        let (began_cpu_s, began) = (self.cpu_s()?, Instant::now());
+        work(self)?;
+        Ok(self.cpu_s()? - began_cpu_s - idle_cores * began.elapsed().as_secs_f64())
     }
 
     /// Each app is at home in two countries, and so has four sites to choose from.
@@ -133,9 +151,7 @@ impl Trial<'_> {
 
         let (mut memory_kib, mut descriptors) = (0.0, 0);
         for pid in &self.pids {
-            let status = read(*pid, "status");
-            let anonymous = status.split_once("RssAnon:").and_then(|(_, rest)| rest.split_whitespace().next());
-            memory_kib += anonymous.context("a daemon has ended")?.parse::<f64>()?;
+            memory_kib += f64::from(anonymous_kib(*pid)?);
             descriptors += fs::read_dir(format!("/proc/{pid}/fd"))?.count();
         }
         let nodes = count(self.pids.len());
@@ -156,8 +172,7 @@ impl Trial<'_> {
         let dead: BTreeSet<&str> = dead_ids.iter().map(String::as_str).collect();
         let lost_at = victims.iter().map(|node| mesh.kill(*node)).min().context("a site has a node")?;
 
-        self.write_all("after")?;
-        let writable = lost_at.elapsed();
+        let slowest_write = self.write_all("after")?;
         for app in &self.apps {
             let has_voters =
                 || Ok(is_whole(&self.machines.ask(self.survivor(), &["status", &app.name])?, VOTERS, &dead));
@@ -170,7 +185,7 @@ impl Trial<'_> {
             ensure!(texts == ["before", "after"], "{} has the entries {texts:?} after two writes", app.name);
         }
         Ok([
-            ("A site is lost: s until every app has taken a write", writable.as_secs_f64()),
+            ("A site is lost: s for the slowest app's next write", slowest_write.as_secs_f64()),
             ("A site is lost: s until `status` has shown three voters for every app", repaired.as_secs_f64()),
         ])
     }
@@ -180,10 +195,12 @@ impl Trial<'_> {
         self.pids.len() - 1
     }
 
-    /// Writes to every app, until it acknowledges.
-    fn write_all(&self, text: &str) -> anyhow::Result<()> {
+    /// Writes to every app, until it acknowledges. Returns the longest wait.
+    fn write_all(&self, text: &str) -> anyhow::Result<Duration> {
         let writes: Vec<_> = self.apps.iter().map(|app| app.write(text)).collect();
-        self.on(self.survivor(), stream::iter(writes).buffer_unordered(WRITES_AT_ONCE).try_collect())?
+        let waits: Vec<Duration> =
+            self.on(self.survivor(), stream::iter(writes).buffer_unordered(WRITES_AT_ONCE).try_collect())??;
+        waits.into_iter().max().context("the mesh has no apps")
     }
 
     fn cpu_s(&self) -> anyhow::Result<f64> {

@@ -14,6 +14,9 @@ use crate::{
     say,
 };
 
+/// How a 0.2.0 node says that an app is unplaceable because nodes lack a capability.
+const WORDS_FOR_UNSUPPORTED: [&str; 2] = ["do not support this kind of app", "no node in the app's home offers"];
+
 /// An older node has no such route.
 pub fn explain_old_node(failure: Failure) -> Failure {
     if failure.code() == Code::NoControl { too_old() } else { failure }
@@ -66,7 +69,9 @@ pub fn warn_of_old_nodes(status: &AppStatus, policy: &Policy) {
 
 /// A 0.2.0 node cannot name the capability that it lacks.
 pub fn mention_old_nodes(mut failure: Failure, policy: &Policy) -> Failure {
-    if failure.code() == Code::Unplaceable && policy.instance_needs().contains(Capabilities::CONTAINER_OPTIONS) {
+    let is_unsupported =
+        failure.code() == Code::Unplaceable && WORDS_FOR_UNSUPPORTED.iter().any(|words| failure.what.contains(words));
+    if is_unsupported && policy.instance_needs().contains(Capabilities::CONTAINER_OPTIONS) {
         failure
             .next
             .get_or_insert_default()
@@ -100,4 +105,24 @@ pub fn reverted_by(status: &AppStatus, release: u64) -> Option<u64> {
     let undo =
         status.releases.iter().find(|it| it.number > release && it.rolled_back_to.is_some_and(|to| to < release));
     undo.map(|it| it.number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::project::manifest;
+
+    #[test]
+    fn old_nodes_are_blamed_only_when_a_node_lacks_a_capability() {
+        let mut policy = manifest::parse("bocage.toml", "app = 'shop'\n[container]\nimage = 'shop'").unwrap().policy;
+        policy.needs = Some(Capabilities::CONTAINER_OPTIONS);
+        for (what, is_blamed) in [
+            ("2 offer enough capacity (excluded: 1 with too little capacity)", false),
+            ("2 offer enough capacity (excluded: 1 that do not support this kind of app)", true),
+            ("no node in the app's home offers containers", true),
+        ] {
+            let failure = mention_old_nodes(Failure::new(Exit::Failed, Code::Unplaceable, what), &policy);
+            assert_eq!(failure.next.is_some_and(|next| next.contains("0.2.0")), is_blamed, "{what}");
+        }
+    }
 }

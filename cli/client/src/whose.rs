@@ -2,7 +2,11 @@
 
 use std::{env, path::PathBuf};
 
-use bocage_api::keyfile::{KeyFile, Kind};
+use bocage_api::{
+    directory::FILE,
+    keyfile::{KeyFile, Kind},
+    words::Code,
+};
 use clap::Args;
 
 use crate::{
@@ -29,14 +33,19 @@ impl Whose {
     /// the operator's key is.
     pub fn control(&self, at: &Invocation) -> Result<Control, Failure> {
         let own = env::var_os("BOCAGE_DIR").map_or_else(folders::node, |path| Ok(path.into()));
-        let own = own.ok().filter(|path| path.join("control.sock").exists());
-        let target = match (&self.dir, &at.node, own) {
+        let own_with = |file: &str| own.as_ref().ok().filter(|path| path.join(file).exists());
+        let target = match (&self.dir, &at.node, own_with("control.sock")) {
             (Some(dir), ..) if !at.node_is_typed => Target::socket(dir),
             (_, Some(node), _) => node.clone(),
-            (_, None, Some(own)) => Target::socket(&own),
+            (_, None, Some(own)) => Target::socket(own),
             (_, None, None) => Target::find(None).map_err(|failure| {
                 if folders::service_needs_sudo() {
                     failure.next("to manage this machine's node, use sudo")
+                } else if let Some(own) = own_with(FILE).filter(|_| failure.code() == Code::NoNode) {
+                    Failure::new(failure.exit, Code::NoNode, format!("the node in {} is not running", own.display()))
+                        .next(
+                            "start it with `systemctl start bocage` if it is a service, or else with `bocage node run`",
+                        )
                 } else {
                     failure
                 }

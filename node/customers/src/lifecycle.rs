@@ -147,6 +147,13 @@ impl Customers {
             (Action::Suspend, Invited | Expired | Suspended) => Suspended,
             (Action::Suspend, Terminated) => Terminated,
             (Action::Terminate, state) if state != Unconfirmed => Terminated,
+            (_, Unconfirmed) => {
+                let detail = format!(
+                    "customer {} has not confirmed their address: ask them to open the link in their mail",
+                    customer.id
+                );
+                return Err(Refusal::definite(Code::Conflict, detail));
+            }
             (_, state) => {
                 let detail = format!("that is not possible while customer {} is {state}", customer.id);
                 return Err(Refusal::definite(Code::Conflict, detail));

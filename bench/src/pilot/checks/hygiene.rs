@@ -11,12 +11,15 @@ use anyhow::{Context as _, ensure};
 use tokio::process::Command;
 
 use super::Property;
-use crate::pilot::{
-    harness::{
-        mesh::{Mesh, PROCESSES},
-        retry,
+use crate::{
+    pilot::{
+        harness::{
+            mesh::{Mesh, PROCESSES},
+            retry,
+        },
+        session::Session,
     },
-    session::Session,
+    process::anonymous_kib,
 };
 
 /// Caches and logs fill during a run, so each resource may double, and grow by its headroom on every node.
@@ -95,7 +98,7 @@ impl Usage {
         for node in session.mesh.nodes() {
             for process in PROCESSES {
                 let pid = session.mesh.pid(node, process).with_context(|| format!("a {process} has ended"))?;
-                total.memory_mib += anonymous_kib(pid)? >> 10;
+                total.memory_mib += u64::from(anonymous_kib(pid)?) >> 10;
                 total.descriptors += u64::try_from(fs::read_dir(format!("/proc/{pid}/fd"))?.count())?;
             }
             total.disk_mib += disk_mib(&node.dir).await?;
@@ -114,12 +117,6 @@ impl Usage {
         }
         Ok(())
     }
-}
-
-fn anonymous_kib(pid: u32) -> anyhow::Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let field = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
-    Ok(field.trim_end_matches("kB").trim().parse()?)
 }
 
 async fn disk_mib(directory: &Path) -> anyhow::Result<u64> {

@@ -33,6 +33,14 @@ pub(in crate::pilot) struct Page {
     visitor: String,
 }
 
+struct Visit<'a> {
+    scope: &'a str,
+    /// The value of the request's cookie or authorisation.
+    sent: &'a str,
+    /// What the app sees of that through the cache.
+    visitor: &'a str,
+}
+
 pub(super) async fn check(session: &mut Session<'_>) {
     // After another violation, an app may be down or at another release.
     if !session.step.violations.is_empty() {
@@ -51,11 +59,8 @@ async fn check_app(session: &Session<'_>, app: &App) -> anyhow::Result<()> {
         for scope in ["public", "private"] {
             for (field, value, visitor) in VISITORS {
                 let page = fetch(app, &node.edge, scope, (field, value)).await?;
-                // A request that bypasses the cache, as just after a failover, keeps its ignored cookie.
-                let visitor = if page.visitor == value { value } else { visitor };
-                let may_repeat = scope == "public" && visitor == ANONYMOUS;
                 let is_repeated = !seen.insert(page.id.clone());
-                judge(&page, visitor, app.project.release, is_repeated && !may_repeat)?;
+                judge(&page, &Visit { scope, sent: value, visitor }, app.project.release, is_repeated)?;
             }
         }
     }
@@ -78,9 +83,12 @@ pub(in crate::pilot) async fn fetch(
     Ok(Page { release: word()?.parse()?, id: word()?, visitor: word()? })
 }
 
-fn judge(page: &Page, visitor: &str, release: u64, is_private_again: bool) -> anyhow::Result<()> {
+fn judge(page: &Page, visit: &Visit<'_>, release: u64, is_repeated: bool) -> anyhow::Result<()> {
+    // A request that bypasses the cache, as just after a failover, keeps its ignored cookie.
+    let visitor = if page.visitor == visit.sent { visit.sent } else { visit.visitor };
+    let may_repeat = visit.scope == "public" && visitor == ANONYMOUS;
     ensure!(page.visitor == visitor, "{visitor} got the page of {}", page.visitor);
-    ensure!(!is_private_again, "{visitor} got a private page that had been served before");
+    ensure!(may_repeat || !is_repeated, "{visitor} got a private page that had been served before");
     ensure!(page.release == release, "{visitor} got a page of release {}, and not {release}", page.release);
     Ok(())
 }
@@ -91,14 +99,23 @@ mod tests {
 
     #[test]
     fn a_page_must_be_the_visitors_own_and_of_the_current_release() {
-        let page = Page { release: 2, id: "a".into(), visitor: ANONYMOUS.into() };
-        for (visitor, release, is_private_again, is_right) in [
-            (ANONYMOUS, 2, false, true),
-            ("session=first", 2, false, false),
-            (ANONYMOUS, 2, true, false),
-            (ANONYMOUS, 3, false, false),
+        let tracked = Visit { scope: "public", sent: "_ga=1", visitor: ANONYMOUS };
+        let private = Visit { scope: "private", ..tracked };
+        let signed_in = Visit { scope: "public", sent: "session=first", visitor: "session=first" };
+        for (visit, made_for, release, is_repeated, is_right) in [
+            (&tracked, ANONYMOUS, 2, true, true),
+            (&tracked, ANONYMOUS, 3, false, false),
+            (&tracked, "_ga=1", 2, false, true),
+            (&tracked, "_ga=1", 2, true, false),
+            (&tracked, "_fbp=3", 2, false, false),
+            (&private, ANONYMOUS, 2, false, true),
+            (&private, ANONYMOUS, 2, true, false),
+            (&signed_in, "session=first", 2, false, true),
+            (&signed_in, "session=first", 2, true, false),
+            (&signed_in, ANONYMOUS, 2, false, false),
         ] {
-            assert_eq!(judge(&page, visitor, release, is_private_again).is_ok(), is_right);
+            let page = Page { release: 2, id: "a".into(), visitor: made_for.into() };
+            assert_eq!(judge(&page, visit, release, is_repeated).is_ok(), is_right, "{} got {page:?}", visit.sent);
         }
     }
 }

@@ -25,7 +25,10 @@ impl Demo {
         unsafe { rustix::thread::unshare_unsafe(rustix::thread::UnshareFlags::NEWNS) }.expect("this test needs root");
         succeed(Command::new("mount").args(["--make-rprivate", "/"]));
         let demo = Self::isolated(nodes);
-        demo.replace_disks(&demo.indices().collect::<Vec<_>>());
+        // A demo that resumes is ready only when every node knows that the others offer volumes again.
+        demo.sh("bocage demo stop");
+        demo.indices().for_each(|node| demo.mount_empty_disk(node));
+        demo.sh("bocage demo --detach --bare --dir ~/demo");
         demo
     }
 
@@ -34,17 +37,21 @@ impl Demo {
         self.signal("KILL", nodes, &[VOLUMES, RUNNER]);
         for &node in nodes {
             self.remove_disk(node);
-            self.sh(&format!(
-                "truncate -s 6G disk; mkfs.ext4 -q -m0 -N 20000 -E lazy_journal_init disk
-                mount -o loop,errors=remount-ro,noinit_itable disk {}; rm disk",
-                self.groups(node)
-            ));
+            self.mount_empty_disk(node);
             self.restart(node, &[VOLUMES, RUNNER]);
         }
         for &node in nodes {
             let socket = self.dir(node).join("runner.sock");
             eventually("the runner listens", || std::os::unix::net::UnixStream::connect(&socket).is_ok());
         }
+    }
+
+    fn mount_empty_disk(&self, node: usize) {
+        self.sh(&format!(
+            "truncate -s 6G disk; mkfs.ext4 -q -m0 -N 20000 -E lazy_journal_init disk
+            mount -o loop,errors=remount-ro,noinit_itable disk {}; rm disk",
+            self.groups(node)
+        ));
     }
 
     pub(super) fn remove_disk(&self, node: usize) {

@@ -11,6 +11,13 @@ fn without_a_node_and_a_demo_the_flag_and_the_demo_are_named() {
 }
 
 #[test]
+fn an_operator_whose_node_has_stopped_is_told_to_start_it() {
+    let person = Person::new();
+    person.sh("bocage node init --found mesh --name alder --jurisdiction FR --site paris");
+    person.types(&["doctor"]).failed(2, &["error[no-node]", "is not running", "bocage node run"]);
+}
+
+#[test]
 fn without_a_key_login_is_named() {
     Person::new().types(&["apps", "--node", "127.0.0.1:1"]).failed(5, &["error[no-key]", "bocage login"]);
 }

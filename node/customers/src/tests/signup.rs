@@ -39,7 +39,9 @@ async fn with_approval_the_hoster_decides() {
     let hoster = Hoster::new("signup = 'approval'").await;
     let link = hoster.link().await;
     let id = link.split('/').nth(2).unwrap();
-    assert_eq!(hoster.act(&format!("{id}/approve")).await["status"], 409);
+    let refusal = hoster.act(&format!("{id}/approve")).await;
+    assert_eq!(refusal["status"], 409);
+    assert!(refusal["detail"].as_str().unwrap().contains("open the link in their mail"), "{refusal}");
     assert!(hoster.request("POST", &link, VISITOR, FORM).await.1.contains("waiting for approval"));
     assert!(header(&hoster.mails_after(MINUTE).await[0], "To").contains("hosting@alder.test"));
     hoster.act(&format!("{id}/reject")).await;
