@@ -30,10 +30,7 @@ use bocage_protocol::{
 pub(super) use self::tasks::equip;
 use self::tasks::{Concern, Ended, Machine};
 use super::{Event, Waiting, World, watch::ASK_MAX};
-use crate::{
-    check::{controllers::Controlled, restores::Swaps},
-    report::Property,
-};
+use crate::{check::controllers::Controlled, report::Property};
 
 pub(super) struct Control {
     bug: Option<Bug>,
@@ -46,7 +43,7 @@ pub(super) struct Control {
     has_groups: bool,
     holds: Option<holds::Holds>,
     ports: Option<ports::Allotments>,
-    restores: Option<Swaps>,
+    restores: Option<restores::Restores>,
     /// The backup target takes no changes until the faults are over.
     has_outage: bool,
     starts: rollouts::Starts,

@@ -1,6 +1,6 @@
 //! Tenants who keep restoring their apps in place and never wait for the result, and volumes that count their swaps.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use bocage_protocol::{
     app::internal::CopyFacts,
@@ -18,9 +18,16 @@ const PAUSE_MS_MAX: u64 = 10_000;
 /// Longer than the pause between two faults of a storm.
 const COPY_MS_MAX: u64 = 12_000;
 
+#[derive(Default)]
+pub(super) struct Restores {
+    swaps: Swaps,
+    /// The newest state that any node's controller has seen. The world's own round of descriptions lags by seconds.
+    newest: BTreeMap<CellId, Description>,
+}
+
 impl World {
     pub(crate) fn add_restores(&mut self) {
-        self.control().restores = Some(Swaps::default());
+        self.control().restores = Some(Restores::default());
         self.control_later(WORLD, Duration::from_secs(1), Step::Restore);
     }
 
@@ -42,14 +49,17 @@ impl World {
 
     /// Also checks what the node sees of the operation.
     pub(super) fn copy_facts(&mut self, node: u32, app: &Description) -> CopyFacts {
-        let Some(swaps) = &self.control().restores else { return CopyFacts::default() };
+        let Some(Restores { swaps, newest }) = &mut self.control().restores else { return CopyFacts::default() };
+        if newest.get(&app.cell).is_none_or(|known| known.position() < app.position()) {
+            newest.insert(app.cell, app.clone());
+        }
         let (chain, found) = (swaps.chain(app.cell), swaps.observe(app));
         self.note(Property::Always, Some(node), found);
         CopyFacts { is_ready: true, chain: Some(chain), copied_bytes: 0 }
     }
 
     pub(super) fn start_copy(&mut self, handle: Handle, attempt: Operation) {
-        if attempt.chain != Some(self.swaps().chain(handle.key.1)) {
+        if attempt.chain != Some(self.restores().swaps.chain(handle.key.1)) {
             return self.start_task(handle, "restores_unsure", failed("the volumes were replaced meanwhile", true));
         }
         if self.is_unlucky() {
@@ -65,23 +75,18 @@ impl World {
         if self.slot(handle).is_none() {
             return;
         }
-        let is_present = self.operation_of(cell).is_some_and(|present| {
+        let is_present = self.restores().newest.get(&cell).and_then(Operation::of).is_some_and(|present| {
             (present.id, present.attempts, present.phase) == (attempt.id, attempt.attempts, Phase::Copying)
         });
         if !is_present {
             return self.start_task(handle, "copies_superseded", failed("it was superseded", false));
         }
-        let found = self.swaps().swap(cell, attempt.id);
+        let found = self.restores().swaps.swap(cell, attempt.id);
         self.note(Property::Always, Some(node), found);
         self.start_task(handle, "restores_made", Ended::Copy(operation::Step::Finish(Loaded::default())));
     }
 
-    fn operation_of(&self, cell: CellId) -> Option<Operation> {
-        let (_, newest) = self.apps[*self.by_cell.get(&cell)? as usize].newest()?;
-        Operation::of(newest)
-    }
-
-    fn swaps(&mut self) -> &mut Swaps {
+    fn restores(&mut self) -> &mut Restores {
         self.control().restores.as_mut().expect("only a run with restores has their events")
     }
 }
