@@ -680,7 +680,7 @@ impl Machine for Sponsor {
                 self.on_candidates(now, self.identity.node(), request, named);
             }
             Input::Received { from, message } => match message {
-                Message::Granted { request, result } => self.on_granted(now, from, request.0, result),
+                Message::Granted { request, result } => self.on_granted(now, from, request, result),
                 Message::Stored { request, result } => self.on_stored(now, from, request.0, result),
                 Message::Founded { request, result } => self.on_founded(from, request.0, result),
                 Message::CandidatesFound { request, candidates, withheld } => {

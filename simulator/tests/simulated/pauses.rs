@@ -48,6 +48,16 @@ fn five_hosters_of_a_booked_mesh_reboot_in_turn_and_every_writer_returns() {
     reboot_all(1..2);
 }
 
+/// In these seeds, a host's answer to a deploy's earlier plan arrives after the next plan has made it the successor.
+#[test]
+fn deploys_at_the_same_moment_leave_no_app_without_a_successor() {
+    for seed in [3, 4] {
+        let mut scenario = mesh(25, "", "", 15);
+        scenario.settle_s = 45;
+        assert_eq!(clean(&scenario, seed).measures["volume_reserved"], 1.0, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_paused_node_that_never_returns_is_replaced() {
     let report = clean(&mesh(1, "{ at_s = 15, what = 'pause', who = 'writer' }", "", 30), 1);

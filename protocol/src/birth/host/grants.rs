@@ -80,7 +80,7 @@ impl Grants {
         self.0.iter().filter(move |granted| now < granted.at + GRANT_LIFETIME)
     }
 
-    /// They stay on record, because the asker may take a late answer for that to its next plan.
+    /// Frees the room of the grants that an asker has returned.
     pub(super) fn take_back(&mut self, by: NodeId, purpose: ContentHash) {
         self.0.iter_mut().filter(|granted| (granted.by, granted.purpose) == (by, purpose)).for_each(Granted::release);
     }

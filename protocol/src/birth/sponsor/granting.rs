@@ -17,6 +17,19 @@ use crate::{
 /// No project has it. Release 0.3.0 answers a returned grant, and that must not count as its answer to a later plan.
 const NO_REQUEST: RequestId = RequestId(u64::MAX);
 
+/// A request for grants has its project's id in this many low bits, and the number of earlier plans above them.
+const PROJECT_BITS: u32 = 48;
+
+/// Hosts repeat it in their answers. Without the round, a yes to an earlier plan would pass for a promise to be the
+/// successor that only the next plan asks for.
+fn request_for(id: u64, rounds: u32) -> RequestId {
+    RequestId(id | (u64::from(rounds.saturating_sub(1)) << PROJECT_BITS))
+}
+
+const fn project_of(request: RequestId) -> u64 {
+    request.0 & ((1 << PROJECT_BITS) - 1)
+}
+
 impl Sponsor {
     pub(super) fn ask_grants(&mut self, now: Now, id: u64, plan: Plan) {
         let Some(project) = self.projects.get_mut(&id) else { return };
@@ -33,7 +46,7 @@ impl Sponsor {
         }
         let operators = plan.voters.iter().chain(&plan.instances).map(|placed| placed.standing.operator).collect();
         self.outbox.push(Output::Introduce { request: RequestId(id), operators });
-        let context = Context { request: RequestId(id), ..project.context }.to_wire(now);
+        let context = Context { request: request_for(id, project.rounds), ..project.context }.to_wire(now);
         let (purpose, tenant) = (project.purpose, project.tenant);
         let successor = project.succession(&plan);
         let app = matches!(project.goal, Goal::Deploy { .. }).then(|| project.app.clone());
@@ -54,24 +67,29 @@ impl Sponsor {
         self.await_strangers(now, id, GRANT_MAX);
     }
 
-    pub(super) fn on_granted(&mut self, now: Now, from: NodeId, id: u64, result: Result<Vec<Signed<Grant>>, Refusal>) {
-        let Some(project) = self.projects.get_mut(&id) else { return };
+    pub(super) fn on_granted(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        request: RequestId,
+        result: Result<Vec<Signed<Grant>>, Refusal>,
+    ) {
+        let id = project_of(request);
+        let Some(project) = self.projects.get_mut(&id).filter(|project| request == request_for(id, project.rounds))
+        else {
+            return;
+        };
         let is_too_old = result.as_ref().is_ok_and(|given| project.would_drop_requirements(given));
         let as_planned = result.as_ref().is_ok_and(|given| project.is_as_planned(now, from, given));
         let Stage::Granting { pending, grants, .. } = &mut project.stage else { return };
-        let Some(asked) = pending.get(&from) else { return };
-        let answers = |given: &Vec<Signed<Grant>>| {
+        let Some(asked) = pending.remove(&from) else { return };
+        let has_all_roles = |given: &[Signed<Grant>]| {
             let roles = given.iter().filter_map(|grant| Some(grant.open().ok()?.role));
             roles.eq(asked.iter().copied())
         };
-        // An answer to an earlier plan. That to this one is on its way.
-        if result.as_ref().is_ok_and(|given| !answers(given)) {
-            return;
-        }
-        pending.remove(&from);
         let why = match result {
             Ok(_) if is_too_old => format!("node {} is too old for [require]", from.short()),
-            Ok(given) if as_planned => {
+            Ok(given) if as_planned && has_all_roles(&given) => {
                 grants.insert(from, given);
                 if pending.is_empty() {
                     self.granted(now, id);

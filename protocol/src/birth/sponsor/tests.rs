@@ -220,23 +220,27 @@ fn what_a_host_grants_to_an_earlier_plan_is_no_answer_to_the_next() {
     let second = wanted(drain(&mut sponsor));
     assert_eq!(second[&next].1, [Role::Vote, Role::Instance], "the instance goes to the next cheapest");
 
-    let grant = |from: NodeId, roles: &[Role]| {
+    let grant = |from: NodeId, (request, roles): &(RequestId, Vec<Role>)| {
         let host = nodes.iter().find(|node| node.id() == from).expect("one of these was asked");
         let purpose = ContentHash(founding.signed_release().hash());
         let grants = roles.iter().map(|role| {
             host.identity.seal(&granted(host, purpose, *role, founding.tenant.tenant_id(), &founding.release.policy))
         });
-        Input::Received { from, message: Message::Granted { request: second[&from].0, result: Ok(grants.collect()) } }
+        Input::Received { from, message: Message::Granted { request: *request, result: Ok(grants.collect()) } }
     };
     let is_stored = |outputs: &[Output]| {
         outputs.iter().any(|output| matches!(output, Output::Send { message: Message::Store { .. }, .. }))
     };
-    for (node, (_, roles)) in &second {
-        let roles = if *node == next { &first[&next].1 } else { roles };
-        sponsor.handle_input(START, grant(*node, roles));
-        assert!(!is_stored(&drain(&mut sponsor)), "{next:?} said nothing of an instance yet");
+    // Both plans ask it for the same role, but may differ in who is to be the successor.
+    let standby = *first.keys().find(|node| ![cheapest, next].contains(node)).expect("the plan has three voters");
+    assert_eq!(first[&standby].1, second[&standby].1);
+    let late = [next, standby].map(|node| (node, &first[&node]));
+    let others = second.iter().filter(|(node, _)| **node != standby).map(|(node, asked)| (*node, asked));
+    for (node, asked) in late.into_iter().chain(others) {
+        sponsor.handle_input(START, grant(node, asked));
+        assert!(!is_stored(&drain(&mut sponsor)), "{standby:?} has not answered the second plan");
     }
-    sponsor.handle_input(START, grant(next, &second[&next].1));
+    sponsor.handle_input(START, grant(standby, &second[&standby]));
     assert!(is_stored(&drain(&mut sponsor)));
 }
 
