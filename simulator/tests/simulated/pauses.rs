@@ -6,8 +6,10 @@ use bocage_simulator::{Report, Scenario, run};
 
 use crate::common::parsed;
 
-/// Each app's writer pauses, so all five hosters ask in the same second.
+/// Each app's writer pauses, so their hosters ask in the same second.
 const EVERYONE: &str = "{ at_s = 15, what = 'pause', who = 'writer', for_s = 20 }";
+/// For a hoster whose room is all reserved for failovers, so that it runs no writer.
+const STANDBYS: &str = "{ at_s = 15, what = 'pause', who = 'standby', for_s = 20 }";
 
 fn mesh(apps: u32, pauses: &str, faults: &str, duration_s: u64) -> Scenario {
     let volume = format!("size_mib = 16, memory_mib = 256, optional = true, fault = [{pauses}]");
@@ -34,10 +36,11 @@ fn count(report: &Report, name: &str) -> u64 {
 
 fn reboot_all(seeds: Range<u64>) {
     for seed in seeds {
-        let report = clean(&mesh(25, EVERYONE, "", 260), seed);
+        let report = clean(&mesh(25, &format!("{EVERYONE}, {STANDBYS}"), "", 260), seed);
         let Report { measures, counts, .. } = &report;
         assert!(count(&report, "deploys_refused") > 0, "seed {seed}: the mesh is not booked");
-        assert_eq!((count(&report, "volume_reboots"), count(&report, "volume_copies_deleted")), (5, 0), "{counts:?}");
+        let reboots_and_losses = (count(&report, "volume_reboots"), count(&report, "volume_copies_deleted"));
+        assert_eq!(reboots_and_losses, (5, 0), "seed {seed}: {counts:?}");
         assert!(measures["volume_outage_max_ms"] <= 5_000.0, "seed {seed}: {measures:?}");
         assert_eq!((measures["volume_writer_moves"], measures["volume_reserved"]), (2.0, 1.0), "seed {seed}");
     }
