@@ -10,7 +10,8 @@ use crate::{
     cell::Description,
     id::{CellId, NodeId, OperatorId},
     internal::{
-        Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, Waits, Wanted, needs_successor, pause::Pauses,
+        Domains, InstanceBudget, Obstacle, Promise, Reserve, Successor, Waits, Wanted, needs_successor,
+        pause::{Claim, Pauses, Stage},
         without_cpu,
     },
     resources::Resources,
@@ -46,8 +47,8 @@ pub(super) struct App {
     pub(super) is_stranded: bool,
     /// The record holds a promise of this node, in force or not.
     pub(super) is_signed_here: bool,
-    /// A voter pauses. The promise stays as it is, so that the same reserves hold afterwards.
-    pub(super) is_frozen: bool,
+    /// That of a voter who has begun to pause.
+    pause: Option<Claim>,
     /// The size of the instance, if it is here only until its own node is back.
     pub(super) visitor: Option<Resources>,
     price_limit: Option<InstanceBudget>,
@@ -89,6 +90,29 @@ impl Ledger {
     /// The room that the instances of paused nodes take here.
     pub(super) fn lent(&self) -> Resources {
         self.apps.values().filter_map(|app| app.visitor).fold(Resources::default(), |sum, size| sum.plus(&size))
+    }
+
+    /// The pausing nodes whose instances must all fit here before that of `cell` may come.
+    ///
+    /// Two nodes without a common cell can pause at once, and the reserve holds only one's instances. If each got a part,
+    /// neither could finish. So a pause that has no room here yet gets some only if all of it fits beside the others.
+    pub(super) fn pauses_to_fit(
+        &self,
+        cell: CellId,
+        is_gone: impl Fn(NodeId) -> bool,
+        has_grant: impl Fn(CellId) -> bool,
+    ) -> BTreeSet<NodeId> {
+        let claim = self.apps.get(&cell).and_then(|app| app.pause);
+        let Some(asker) = claim.filter(|claim| claim.stage == Stage::Vacating && !is_gone(claim.node)) else {
+            return BTreeSet::new();
+        };
+        let with_room = self.apps.iter().filter(|(cell, app)| app.visitor.is_some() || has_grant(**cell));
+        let mut pausing: BTreeSet<_> = with_room.filter_map(|(_, app)| Some(app.pause?.node)).collect();
+        if pausing.is_empty() || pausing.contains(&asker.node) {
+            return BTreeSet::new();
+        }
+        pausing.insert(asker.node);
+        pausing
     }
 
     /// The committed promises of this node.
@@ -150,7 +174,7 @@ impl App {
             description: Arc::clone(app),
             wanted: Promise::wanted_by(app),
             successor: if pause.is_some() { Successor::recorded(app) } else { Successor::of(app) },
-            is_frozen: pause.is_some(),
+            pause: pause.copied(),
             visitor: is_visiting.then(|| without_cpu(&app.policy.instance)),
             is_stranded: app.leases.is_empty()
                 && Successor::is_needed_by(app)
@@ -159,6 +183,11 @@ impl App {
             price_limit: InstanceBudget::limit_of(app),
             is_unfit: is_broken || is_evicted,
         })
+    }
+
+    /// During a pause the promise stays as it is, so that the same reserves hold afterwards.
+    pub(super) const fn is_frozen(&self) -> bool {
+        self.pause.is_some()
     }
 
     /// Why this node could not run the app, whatever room it has.

@@ -137,24 +137,25 @@ impl Reserves {
         })
     }
 
-    /// What a failover or repair of `cell` must leave free, unless that was promised too: the room of the promises that
-    /// are about to be used and have no grant yet.
+    /// What a failover or repair of `cell` must leave free: the room of the promises that are about to be used and have
+    /// no grant yet. One that was promised too yields only if it is the move of a pause, and then only to earlier pauses.
     pub(crate) fn owed(
         &self,
         cell: CellId,
         is_gone: impl Fn(NodeId) -> bool,
         has_grant: impl Fn(CellId) -> bool,
     ) -> Resources {
-        if self.ledger.promises().any(|(promised, _)| promised == cell) {
-            return Resources::default();
-        }
+        let is_promised = self.ledger.promises().any(|(promised, _)| promised == cell);
+        let pausing = self.ledger.pauses_to_fit(cell, &is_gone, &has_grant);
         // A runner's failure reaches each of its apps' cells at another moment.
         let asker = self.ledger.apps.get(&cell).and_then(|app| app.wanted);
         let is_due = |(other, promise): &(CellId, Promise)| {
-            asker.is_some_and(|asker| asker.writer == promise.writer)
-                || is_failover(&self.ledger.apps[other].description, &is_gone)
+            let app = &self.ledger.apps[other];
+            let is_failing =
+                || asker.is_some_and(|asker| asker.writer == promise.writer) || is_failover(&app.description, &is_gone);
+            (pausing.contains(&promise.writer) && app.visitor.is_none()) || (!is_promised && is_failing())
         };
-        let due = self.ledger.promises().filter(is_due).filter(|(other, _)| !has_grant(*other));
+        let due = self.ledger.promises().filter(is_due).filter(|(other, _)| *other != cell && !has_grant(*other));
         due.fold(Resources::default(), |sum, (_, promise)| sum.plus(&promise.size))
     }
 
@@ -233,7 +234,7 @@ impl Reserves {
         self.relief_due = now + RELIEF_EVERY;
         self.review_at(self.relief_due);
         let me = self.ledger.me;
-        let is_busy = |app: &App| app.is_frozen || app.description.moves().any(|(_, node)| node == me);
+        let is_busy = |app: &App| app.is_frozen() || app.description.moves().any(|(_, node)| node == me);
         if self.ledger.apps.values().any(is_busy) {
             return None;
         }
@@ -254,7 +255,7 @@ impl Reserves {
 fn write_for(me: NodeId, app: &App, stance: Stance) -> Option<HostAction> {
     let description = &app.description;
     match stance {
-        _ if app.is_frozen => None,
+        _ if app.is_frozen() => None,
         Stance::Promises(promise) => {
             let is_recorded = app.successor == Some(Successor { node: me, promise });
             (!is_recorded).then(|| Promise::action(Some(promise), description))

@@ -73,7 +73,7 @@ impl Conditions<'_> {
     /// Whether the app is stranded, or runs and no reachable node has promised to take it over.
     pub(super) fn is_vacant(&self, me: NodeId, app: &App) -> bool {
         let lacks_successor = app.successor.is_none_or(|successor| !self.reaches(me, successor.node));
-        !app.is_frozen && (app.is_stranded || (app.wanted.is_some() && lacks_successor))
+        !app.is_frozen() && (app.is_stranded || (app.wanted.is_some() && lacks_successor))
     }
 }
 

@@ -361,3 +361,36 @@ fn a_pause_withdraws_no_promise_and_marks_those_whose_room_it_uses() {
     pause(&mut world, Vec::new(), home, 100);
     assert!(world.run(1).apps.iter().all(|app| Successor::dependable(app).is_some()));
 }
+
+#[test]
+fn a_second_pause_gets_room_only_if_all_of_it_fits_beside_the_first() {
+    // Host 0 writes apps 0 and 1, and host 2 apps 2 and 3. Both are vacating.
+    let cases = [
+        (2_u8, &[0_usize; 0][..], &[0_u8; 0][..], false, 0),
+        (1, &[], &[0], false, 0),
+        (2, &[], &[0], false, 200),
+        (2, &[0], &[], false, 200),
+        (2, &[0], &[1], false, 100),
+        (3, &[0], &[2], false, 0),
+        (2, &[0], &[], true, 0),
+    ];
+    for (asker, visitors, granted, is_second_lost, owed_mib) in cases {
+        let writers = [0, 0, 2, 2];
+        let mut world = World::new(200, &writers);
+        for (app, writer) in writers.into_iter().enumerate() {
+            world.promise(app, ME);
+            let node = world.hosts[writer].node();
+            let claim =
+                Claim { node, stage: Stage::Vacating, until: FOUNDED, serial: 1, turn_began: None, is_home: true };
+            let value = codec::encode(&Pauses { claims: vec![claim], ..Pauses::default() });
+            world.annotate(app, writer, HostAction::Annotate { key: Pauses::KEY.into(), expected: 0, value });
+        }
+        for app in visitors {
+            world.apps[*app].leases[0].node = world.hosts[ME].node();
+        }
+        world.review();
+        let is_gone = |node| is_second_lost && node == world.hosts[2].node();
+        let owed = world.reserves.owed(CellId([asker; 32]), is_gone, |cell| granted.contains(&cell.0[0]));
+        assert_eq!(owed.memory_bytes, owed_mib * MIB, "{asker} {visitors:?} {granted:?} {is_second_lost}");
+    }
+}

@@ -46,9 +46,10 @@ fn reboot_all(seeds: Range<u64>) {
     }
 }
 
+/// In this seed, two nodes without a common cell have the same successor.
 #[test]
 fn five_hosters_of_a_booked_mesh_reboot_in_turn_and_every_writer_returns() {
-    reboot_all(1..2);
+    reboot_all(25..26);
 }
 
 /// In these seeds, a host's answer to a deploy's earlier plan arrives after the next plan has made it the successor.
@@ -95,7 +96,7 @@ fn two_absent_voters_and_a_deadlock_are_caught() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn every_writer_returns_in_fifty_seeds() {
-    reboot_all(2..52);
+    reboot_all(1..51);
 }
 
 fn reboot_under_partitions(seeds: Range<u64>) {
