@@ -110,12 +110,10 @@ pub fn reverted_by(status: &AppStatus, release: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::project::manifest;
 
     #[test]
     fn old_nodes_are_blamed_only_when_a_node_lacks_a_capability() {
-        let mut policy = manifest::parse("bocage.toml", "app = 'shop'\n[container]\nimage = 'shop'").unwrap().policy;
-        policy.needs = Some(Capabilities::CONTAINER_OPTIONS);
+        let policy = Policy { needs: Some(Capabilities::CONTAINER_OPTIONS), ..Policy::default() };
         for (what, is_blamed) in [
             ("2 offer enough capacity (excluded: 1 with too little capacity)", false),
             ("2 offer enough capacity (excluded: 1 that do not support this kind of app)", true),
