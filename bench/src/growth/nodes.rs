@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use bocage_links::Link;
-use bocage_processes::{EDGE, Seat};
+use bocage_processes::{EDGE, Seat, internal::CONTROL};
 use bocage_protocol::resources::Site;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -39,8 +39,6 @@ const REST: Duration = Duration::from_mins(1);
 const WRITE_PATIENCE: Duration = Duration::from_mins(2);
 /// All nodes and their emulated links share one machine. Waking every app at once delays its packets for seconds.
 const WRITES_AT_ONCE: usize = 4;
-/// On each node's own host.
-const CONTROL: &str = "127.0.0.1:8081";
 
 struct App {
     name: String,

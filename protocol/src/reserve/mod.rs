@@ -151,9 +151,10 @@ impl Reserves {
         let asker = self.ledger.apps.get(&cell).and_then(|app| app.wanted);
         let is_due = |(other, promise): &(CellId, Promise)| {
             let app = &self.ledger.apps[other];
-            let is_failing =
-                || asker.is_some_and(|asker| asker.writer == promise.writer) || is_failover(&app.description, &is_gone);
-            (pausing.contains(&promise.writer) && app.visitor.is_none()) || (!is_promised && is_failing())
+            let moves_for_a_pause = pausing.contains(&promise.writer) && app.visitor.is_none();
+            let shares_writer = asker.is_some_and(|asker| asker.writer == promise.writer);
+            let fails_over_first = !is_promised && (shares_writer || is_failover(&app.description, &is_gone));
+            moves_for_a_pause || fails_over_first
         };
         let due = self.ledger.promises().filter(is_due).filter(|(other, _)| *other != cell && !has_grant(*other));
         due.fold(Resources::default(), |sum, (_, promise)| sum.plus(&promise.size))

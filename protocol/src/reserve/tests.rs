@@ -74,6 +74,11 @@ impl World {
         self.annotate(app, by, Promise::action(Promise::wanted_by(&self.apps[app]), &self.apps[app]));
     }
 
+    fn record_pauses(&mut self, app: usize, by: usize, claims: Vec<Claim>) {
+        let value = codec::encode(&Pauses { claims, ..Pauses::default() });
+        self.annotate(app, by, HostAction::Annotate { key: Pauses::KEY.into(), expected: 0, value });
+    }
+
     fn review(&mut self) -> Vec<Step> {
         for app in &self.apps {
             self.reserves.update(self.now, app.cell, Some(&Arc::new(app.clone())), false);
@@ -350,8 +355,7 @@ fn a_pause_withdraws_no_promise_and_marks_those_whose_room_it_uses() {
     let (home, me) = (world.hosts[0].node(), world.hosts[ME].node());
     let claim = Claim { node: home, stage: Stage::Absent, until: FOUNDED, serial: 1, turn_began: None, is_home: true };
     let pause = |world: &mut World, claims: Vec<Claim>, writer, free_mib| {
-        let value = codec::encode(&Pauses { claims, ..Pauses::default() });
-        world.annotate(0, 0, HostAction::Annotate { key: Pauses::KEY.into(), expected: 0, value });
+        world.record_pauses(0, 0, claims);
         (world.apps[0].leases[0].node, world.free_mib) = (writer, free_mib);
     };
     pause(&mut world, vec![claim], me, 0);
@@ -382,8 +386,7 @@ fn a_second_pause_gets_room_only_if_all_of_it_fits_beside_the_first() {
             let node = world.hosts[writer].node();
             let claim =
                 Claim { node, stage: Stage::Vacating, until: FOUNDED, serial: 1, turn_began: None, is_home: true };
-            let value = codec::encode(&Pauses { claims: vec![claim], ..Pauses::default() });
-            world.annotate(app, writer, HostAction::Annotate { key: Pauses::KEY.into(), expected: 0, value });
+            world.record_pauses(app, writer, vec![claim]);
         }
         for app in visitors {
             world.apps[*app].leases[0].node = world.hosts[ME].node();

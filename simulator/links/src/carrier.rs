@@ -8,13 +8,19 @@ use std::{
     time::Instant,
 };
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::{
+    event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll},
+    process::setpriority_process,
+};
 use tun_rs::SyncDevice;
 
 use crate::{Shared, flight::Flight, lock, namespace::LinksError};
 
 /// So many packets of one device are read before it is the others' turn.
 const READ_MAX: usize = 64;
+/// The thread's nice value. With a fair share of a busy machine, it would delay all packets for seconds, and the hosts
+/// would take each other for dead.
+const NICE: i32 = -20;
 /// Where an IPv4 header says to whom it goes.
 const DESTINATION: std::ops::Range<usize> = 16..20;
 
@@ -44,7 +50,11 @@ impl Carrier {
         let stop = eventfd(0, EventfdFlags::CLOEXEC).map_err(|error| failed(error.into()))?;
         let stopped = stop.try_clone().map_err(failed)?;
         let mut hub = Hub { devices, addresses, flight, shared, began: Instant::now() };
-        let carry = move || while hub.turn(&stopped) {};
+        let carry = move || {
+            // On Linux this changes one thread. Without CAP_SYS_NICE, the links still work while a core is free.
+            let _ = setpriority_process(None, NICE);
+            while hub.turn(&stopped) {}
+        };
         let thread = std::thread::Builder::new().name("links".to_owned()).spawn(carry).map_err(failed)?;
         Ok(Self { stop, thread: Some(thread) })
     }

@@ -29,12 +29,18 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// Of each node's edge, on its own host.
 pub const EDGE: &str = "127.0.0.1:8080";
-const CONTROL: &str = "127.0.0.1:8081";
 const MESH_PORT: u16 = 4_001;
 /// Each node dials so many others first.
 const BOOTSTRAP: usize = 2;
 /// So many bytes of a log are shown.
 const LOG_BYTES_SHOWN: usize = 1_500;
+
+/// For this workspace's own crates.
+#[doc(hidden)]
+pub mod internal {
+    /// The address of each node's control API, on its own host.
+    pub const CONTROL: &str = "127.0.0.1:8081";
+}
 
 /// Where a node stands. Its folder and its host are called after it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -267,7 +273,7 @@ fn settings(seat: &Seat, entry: &Entry, bootstrap: Vec<String>, at: &str) -> Set
             mesh: vec![format!("/ip4/0.0.0.0/udp/{MESH_PORT}/quic-v1"), format!("/ip4/0.0.0.0/tcp/{MESH_PORT}")],
             announce: vec![at.to_owned()],
             edge: EDGE.parse().expect("the edge's address is one"),
-            control: CONTROL.parse().expect("the control address is one"),
+            control: internal::CONTROL.parse().expect("the control address is one"),
             mdns: false,
         },
         offer: Some(offer()),

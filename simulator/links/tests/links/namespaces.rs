@@ -5,12 +5,14 @@ use std::{
     collections::BTreeSet,
     io::{ErrorKind, Read as _, Write as _},
     net::{SocketAddr, TcpListener, UdpSocket},
+    path::Path,
     process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
 use bocage_links::{Counts, Host, Link, Links, LinksError, Namespace, ip};
+use rustix::process::{Pid, getpriority_process, nice};
 
 const MS: Duration = Duration::from_millis(1);
 /// Whatever happens at all happens within this.
@@ -281,4 +283,19 @@ fn without_privileges_it_says_what_to_do() {
     for word in ["ip netns add", "Operation not permitted", "apt-get install -y iproute2", "run it as root"] {
         assert!(said.contains(word), "no {word:?} in:\n{said}");
     }
+}
+
+#[test]
+fn packets_are_carried_at_a_higher_priority_than_the_hosts_programs() {
+    let own = getpriority_process(None).unwrap();
+    let links = raise(&["alder", "birch"], Link::taking(MS));
+    assert_eq!(sent(&links, 1), [0]);
+
+    let threads = std::fs::read_dir("/proc/self/task").unwrap().map(|entry| entry.unwrap().path());
+    let mut carriers = threads.filter(|thread| std::fs::read(thread.join("comm")).is_ok_and(|name| name == b"links\n"));
+    let nice_of = |thread: &Path| getpriority_process(Pid::from_raw(thread.file_name()?.to_str()?.parse().ok()?)).ok();
+    // Only where this process may raise a priority.
+    let highest = thread::spawn(|| nice(-40).or_else(|_| getpriority_process(None))).join().unwrap().unwrap();
+    assert!(carriers.any(|thread| nice_of(&thread) == Some(highest)));
+    assert_eq!(links.hosts()[0].namespace.within(|| getpriority_process(None)).unwrap(), Ok(own));
 }
