@@ -16,7 +16,7 @@ use super::{
     version,
 };
 use crate::{
-    Deed,
+    Deed, Node,
     batch::{Batch, Key, table},
     codec::{Data, encode},
 };
@@ -63,7 +63,20 @@ impl World {
 
     fn heal(&mut self) {
         self.cuts.clear();
+        self.promote();
         (0..NODES).for_each(|index| self.start(index));
+    }
+
+    /// As a cell does, once its learners hold the data.
+    fn promote(&mut self) {
+        let holds_data = |node: &Node| {
+            let replica = self.hosts.get(&node.0[0].into()).and_then(|host| host.replica.as_ref());
+            replica.is_some_and(|replica| replica.is_caught_up(replica.me.id))
+        };
+        if !self.plan.learners.is_empty() && self.plan.learners.iter().all(holds_data) {
+            self.plan.voters.append(&mut self.plan.learners);
+            self.plan.revision += 1;
+        }
     }
 
     fn voter(&mut self) -> usize {
@@ -85,7 +98,8 @@ impl World {
             })
     }
 
-    /// Keeps one desired voter that has data, as placement does.
+    /// Keeps one desired voter that has data, as placement does. The others vote at once, which is harsher than a cell.
+    /// A guarded group of one must grow by learners, because only they take an image on its sole voter's word.
     fn replan(&mut self) {
         let kept = self.voter();
         if self
@@ -93,10 +107,15 @@ impl World {
             .is_some_and(|replica| replica.is_caught_up(replica.me.id) && replica.node.raft.promotable())
         {
             let count = [1, 3, 3, 3, 5][self.below(5)];
-            self.plan.voters = [node(kept)].into();
-            while self.plan.voters.len() < count {
+            let mut others = BTreeSet::new();
+            while others.len() + 1 < count {
                 let index = self.below(NODES);
-                self.plan.voters.insert(node(index));
+                others.extend((index != kept).then(|| node(index)));
+            }
+            let grows_by_learners = self.daemons.are_guarding && self.plan.voters.len() == 1;
+            (self.plan.voters, self.plan.learners) = ([node(kept)].into(), others);
+            if !grows_by_learners {
+                self.plan.voters.append(&mut self.plan.learners);
             }
             self.plan.revision += 1;
             self.start(kept);
