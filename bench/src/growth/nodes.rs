@@ -52,6 +52,14 @@ struct Trial<'a> {
     apps: Vec<App>,
 }
 
+/// What all daemons have used together in a span of time.
+#[derive(Debug, PartialEq)]
+struct Usage {
+    seconds: f64,
+    cpu_s: f64,
+    frames: f64,
+}
+
 pub(super) fn measure(bocage: &Bocage) -> anyhow::Result<[Vec<Cost>; 2]> {
     let [small, large] = SIZES;
     Ok([measure_at(bocage, small)?, measure_at(bocage, large)?])
@@ -82,6 +90,21 @@ fn daemon_in(folder: &Path) -> anyhow::Result<u32> {
     pids().find(runs_there).with_context(|| format!("no daemon runs in {}", folder.display()))
 }
 
+impl Usage {
+    /// Two seconds, one at the rate of each.
+    fn mean_rate(&self, other: &Self) -> Self {
+        let cpu_s = self.cpu_s / self.seconds + other.cpu_s / other.seconds;
+        let frames = self.frames / self.seconds + other.frames / other.seconds;
+        Self { seconds: 2.0, cpu_s, frames }
+    }
+
+    /// Less what the daemons would have used in that time at the rate of `idle`.
+    fn beyond(&self, idle: &Self) -> Self {
+        let spans = self.seconds / idle.seconds;
+        Self { cpu_s: self.cpu_s - idle.cpu_s * spans, frames: self.frames - idle.frames * spans, ..*self }
+    }
+}
+
 impl App {
     /// Returns how long the app took to acknowledge.
     async fn write(&self, text: &str) -> anyhow::Result<Duration> {
@@ -93,38 +116,42 @@ impl App {
 
 impl Trial<'_> {
     fn run(&mut self) -> anyhow::Result<Vec<(&'static str, f64)>> {
-        let idle_cores = self.idle_cores()?;
-        let deploys_cpu_s = self.added_cpu_s(idle_cores, Self::deploy_all)?;
-        let writes_cpu_s = self.added_cpu_s(idle_cores, |trial| trial.write_all("before").map(drop))?;
+        let empty = self.at_rest(REST / 2)?;
+        let deploys = self.used_by(Self::deploy_all)?;
+        let writes = self.used_by(|trial| trial.write_all("before").map(drop))?;
+        let full = self.at_rest(REST)?;
 
-        let apps = count(self.apps.len());
+        // The idle cost rises with the apps, and has its own rows.
+        let deploys = deploys.beyond(&empty.mean_rate(&full));
+        let writes = writes.beyond(&full);
+        let (apps, node_seconds) = (count(self.apps.len()), count(self.pids.len()) * full.seconds);
         let mut costs = vec![
-            ("A deploy, ms of CPU at all nodes", deploys_cpu_s / apps * 1e3),
-            ("An app's first write, ms of CPU at all nodes", writes_cpu_s / apps * 1e3),
+            ("A deploy, ms of CPU at all nodes", deploys.cpu_s / apps * 1e3),
+            ("A deploy, frames at all nodes", deploys.frames / apps),
+            ("An app's first write, ms of CPU at all nodes", writes.cpu_s / apps * 1e3),
+            ("An idle node, % of a core", full.cpu_s / node_seconds * 100.0),
+            ("An idle node, frames a second", full.frames / node_seconds),
         ];
-        costs.extend(self.idle()?);
+        costs.extend(self.footprint()?);
         eprintln!("{} nodes, before the loss of a site: {costs:.2?}", self.pids.len());
         costs.extend(self.lose_site()?);
         Ok(costs)
     }
 
-    /// What all daemons use together, once they have settled.
-    fn idle_cores(&self) -> anyhow::Result<f64> {
-        sleep(REST / 2);
-        let (began_cpu_s, began) = (self.cpu_s()?, Instant::now());
-        sleep(REST / 2);
-        Ok((self.cpu_s()? - began_cpu_s) / began.elapsed().as_secs_f64())
+    /// Lets the mesh settle for `span`, and then measures it for as long.
+    fn at_rest(&mut self, span: Duration) -> anyhow::Result<Usage> {
+        sleep(span);
+        self.used_by(|_| {
+            sleep(span);
+            Ok(())
+        })
     }
 
-    /// The daemons' CPU time during `work`, less what they would have used without it.
-    fn added_cpu_s(
-        &mut self,
-        idle_cores: f64,
-        work: impl FnOnce(&mut Self) -> anyhow::Result<()>,
-    ) -> anyhow::Result<f64> {
-        let (began_cpu_s, began) = (self.cpu_s()?, Instant::now());
+    fn used_by(&mut self, work: impl FnOnce(&mut Self) -> anyhow::Result<()>) -> anyhow::Result<Usage> {
+        let (began_frames, began_cpu_s, began) = (self.frames()?, self.cpu_s()?, Instant::now());
         work(self)?;
-        Ok(self.cpu_s()? - began_cpu_s - idle_cores * began.elapsed().as_secs_f64())
+        let seconds = began.elapsed().as_secs_f64();
+        Ok(Usage { seconds, cpu_s: self.cpu_s()? - began_cpu_s, frames: self.frames()? - began_frames })
     }
 
     /// Each app is at home in two countries, and so has four sites to choose from.
@@ -140,13 +167,7 @@ impl Trial<'_> {
     }
 
     /// The mean of all nodes.
-    fn idle(&self) -> anyhow::Result<[(&'static str, f64); 4]> {
-        sleep(REST);
-        let (began_frames, began_cpu_s, began) = (self.frames()?, self.cpu_s()?, Instant::now());
-        sleep(REST);
-        let node_seconds = count(self.pids.len()) * began.elapsed().as_secs_f64();
-        let (cpu_s, frames) = (self.cpu_s()? - began_cpu_s, self.frames()? - began_frames);
-
+    fn footprint(&self) -> anyhow::Result<[(&'static str, f64); 2]> {
         let (mut memory_kib, mut descriptors) = (0.0, 0);
         for pid in &self.pids {
             memory_kib += f64::from(anonymous_kib(*pid)?);
@@ -154,8 +175,6 @@ impl Trial<'_> {
         }
         let nodes = count(self.pids.len());
         Ok([
-            ("An idle node, % of a core", cpu_s / node_seconds * 100.0),
-            ("An idle node, frames a second", frames / node_seconds),
             ("An idle node, MiB of anonymous memory", memory_kib / 1024.0 / nodes),
             ("An idle node, descriptors", count(descriptors) / nodes),
         ])
@@ -219,6 +238,14 @@ impl Trial<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn work_is_charged_what_it_adds_to_the_mean_of_two_idle_rates() {
+        let empty = Usage { seconds: 4.0, cpu_s: 1.0, frames: 8.0 };
+        let full = Usage { seconds: 8.0, cpu_s: 6.0, frames: 48.0 };
+        let work = Usage { seconds: 10.0, cpu_s: 12.0, frames: 100.0 };
+        assert_eq!(work.beyond(&empty.mean_rate(&full)), Usage { seconds: 10.0, cpu_s: 7.0, frames: 60.0 });
+    }
 
     #[test]
     fn both_sizes_have_five_countries_and_lose_a_tenth_with_a_site() {
