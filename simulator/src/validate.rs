@@ -279,6 +279,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
     fn worlds_alike_hold_and_worlds_that_differ_or_are_not_sure_do_not() {
         let around = |middle: f64, spread: f64| -> Vec<f64> {
             (0..60_u32).map(|number| middle + spread * (f64::from(number * 7 % 60) - 29.5) / 29.5).collect()

@@ -252,6 +252,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
     fn a_wrong_bit_changes_no_number() {
         let rows: Vec<Row> = (0..20).map(|node| Row::new(7, 1.5, "sent_bytes", node.into()).on(node)).collect();
         let run = "{\"write_p50_ms\":51.412}";

@@ -98,6 +98,7 @@ fn lost_holders_are_replaced_and_the_others_paid() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn coding_needs_seven_operators() {
     assert_eq!([6, 7].map(|operators| run(operators, 1).1.holders.len() >= 6), [false, true]);
 }

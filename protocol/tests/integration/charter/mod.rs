@@ -51,6 +51,7 @@ fn grown(newcomers: u32) -> World {
 
 /// He heard it only from a member who wanted him for a neighbour, and from eight nodes on nobody lacks one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_newcomer_hears_that_he_is_admitted_however_large_the_mesh_is() {
     let mut world = grown(20);
     assert_eq!(world.status("hoster 20").known_nodes, 21);

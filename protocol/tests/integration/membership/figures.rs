@@ -131,6 +131,7 @@ fn survey() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_a_node_says_reaches_all_its_neighbours_in_one_hop() {
     let mut world = settled(5, 40, &["FR"], 10);
     for node in world.alive() {
@@ -145,6 +146,7 @@ fn what_a_node_says_reaches_all_its_neighbours_in_one_hop() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn what_is_new_together_goes_together() {
     let mut world = settled(7, 40, &["FR"], 10);
     let node = world.alive()[0];
@@ -161,6 +163,7 @@ fn what_is_new_together_goes_together() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn of_two_who_hear_of_a_record_together_mostly_one_tells_the_other() {
     let mut world = settled(6, 40, &["FR"], 10);
     world.delay = ms(10);
