@@ -29,6 +29,9 @@ const PATHS: [(&str, Route, usize); 8] = [
 ];
 const RISE_MAX: f64 = 1.1;
 const IDLE: Duration = Duration::from_secs(5);
+/// An idle rate that keeps this share of the one before has stopped falling.
+const SETTLED_SHARE: f64 = 0.8;
+const ATTEMPTS_MAX: usize = 3;
 const QUIC_WITHIN: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -59,36 +62,77 @@ pub(crate) async fn measure(bocage: &Bocage, options: &Options, runs: usize) -> 
 async fn count_paths(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<(&'static str, Vec<f64>)>> {
     let scratch = tempfile::tempdir()?;
     let mut subject = Subject::new(callgrind::demo(bocage, scratch.path())?);
-    let mut loads = Vec::new();
     for (name, route, _) in PATHS {
         eprintln!("deploying {name}");
-        let Load::Http(load) = subject.load(route).await.context(name)? else { bail!("{name} is not plain HTTP") };
-        loads.push(load);
+        subject.load(route).await.context(name)?;
     }
-    let (demo, mut counts) = (&subject.demo, Vec::new());
-    for ((name, route, requests), load) in PATHS.into_iter().zip(loads) {
-        let send = |requests| load.send(1, requests)?.successes(route.body_bytes()).map(drop).context(name);
-        await_quic(demo)?;
-        send(requests / 4)?;
-        // Heartbeats and timers cost per second, so a slow machine would charge each request more for them.
-        let (idle, idle_s) = during(demo, || {
+    let mut counts = Vec::new();
+    for (name, route, requests) in PATHS {
+        eprintln!("counting {name}");
+        counts.push((name, count_undisturbed(&mut subject, route, requests, runs).await.context(name)?));
+    }
+    Ok(counts)
+}
+
+/// Callgrind slows the nodes so much that a link may break, or a cell elect another leader.
+async fn count_undisturbed(
+    subject: &mut Subject,
+    route: Route,
+    requests: usize,
+    runs: usize,
+) -> anyhow::Result<Vec<f64>> {
+    let needs_leader = matches!(route, Route::Put | Route::Get);
+    for _ in 0..ATTEMPTS_MAX {
+        if needs_leader && !subject.is_probe_at_leader()? {
+            eprintln!("replacing the probe, whose cell has another leader");
+            subject.replace_probe()?;
+        }
+        let Load::Http(load) = subject.load(route).await? else { bail!("it is not plain HTTP") };
+        let send = |requests| load.send(1, requests)?.successes(route.body_bytes()).map(drop);
+        await_quic(&subject.demo)?;
+        let counts = count_requests(&subject.demo, send, requests, runs)?;
+        if !subject.demo.has_only_quic_links()? {
+            eprintln!("a link left QUIC");
+        } else if !needs_leader || subject.is_probe_at_leader()? {
+            return Ok(counts);
+        }
+    }
+    bail!("a link or the leader changed in each of {ATTEMPTS_MAX} attempts\nRun it again on an idle machine")
+}
+
+/// The instructions per request in each run.
+fn count_requests(
+    demo: &Demo,
+    send: impl Fn(usize) -> anyhow::Result<()>,
+    requests: usize,
+    runs: usize,
+) -> anyhow::Result<Vec<f64>> {
+    send(requests / 4)?;
+    // Heartbeats and timers cost per second, so a slow machine would charge each request more for them.
+    let idle_rate = settled_idle_rate(demo)?;
+    let run = |_| {
+        let (all, seconds) = during(demo, || send(requests))?;
+        let background = idle_rate * seconds;
+        eprintln!("{all} instructions in {seconds:.1} s, {background:.0} of them in the background");
+        Ok(((all - background) / count(requests)).round())
+    };
+    (0..runs).map(run).collect()
+}
+
+/// Instructions per second, once that stops falling. The work that follows a deploy would hide a request's cost.
+fn settled_idle_rate(demo: &Demo) -> anyhow::Result<f64> {
+    let mut previous = f64::INFINITY;
+    loop {
+        let (instructions, seconds) = during(demo, || {
             std::thread::sleep(IDLE);
             Ok(())
         })?;
-        let run = |_| {
-            let (all, seconds) = during(demo, || send(requests))?;
-            let background = idle / idle_s * seconds;
-            eprintln!("{name}: {all} instructions in {seconds:.1} s, {background:.0} of them in the background");
-            Ok(((all - background) / count(requests)).round())
-        };
-        counts.push((name, (0..runs).map(run).collect::<anyhow::Result<_>>()?));
-        ensure!(
-            demo.has_only_quic_links()?
-                && (!matches!(route, Route::Put | Route::Get) || subject.is_probe_at_leader()?),
-            "{name} cannot be compared, because a link or the leader changed\nRun it again on an idle machine"
-        );
+        let rate = instructions / seconds;
+        if rate >= previous * SETTLED_SHARE {
+            return Ok(rate.min(previous));
+        }
+        previous = rate;
     }
-    Ok(counts)
 }
 
 /// A link that breaks under callgrind's load may return over TCP, which takes more instructions.

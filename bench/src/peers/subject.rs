@@ -98,6 +98,14 @@ impl Subject {
         Ok(self.demo.run(&["status", &probe.name])?["cells"][0]["leader"] == probe.node.node_id)
     }
 
+    /// Deploys another instance for puts and gets, which is at its cell's leader.
+    pub(crate) fn replace_probe(&mut self) -> anyhow::Result<()> {
+        let old = self.apps.remove(&App::Probe).context("the probe is not deployed")?;
+        self.demo.run(&["rm", &old.name, "--yes"])?;
+        self.apps.insert(App::Probe, self.probe_at_leader(&old.name)?);
+        Ok(())
+    }
+
     async fn deploy(&self, app: App) -> anyhow::Result<Deployed> {
         let (demo, home) = (&self.demo, self.demo.home());
         // The reservation is the container's CPU weight.
