@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use serde::Deserialize;
 use tokio::time::sleep;
 
-use super::{Operation, interruption};
+use super::{Operation, interruption, undelete};
 use crate::{
     pilot::{
         checks::availability::Allowance,
@@ -50,8 +50,10 @@ impl Operation for DeleteGroup {
     async fn run(&self, session: &mut Session<'_>, random: &mut Random) -> anyhow::Result<()> {
         let app = random.choose(session.model.of_kind(Kind::Group)).context("no group runs")?;
         let (name, tenant, parts) = (app.name().to_owned(), app.tenant, app.project.apps());
+        let undelete = undelete::command(session, app).await?;
+        let undelete: Vec<_> = undelete.iter().map(String::as_str).collect();
         session.allow(&name, Allowance::of(OUTAGE_MAX));
-        let (cli, remove, undelete) = (session.cli(), ["rm", &name, "--yes"], ["undelete", &name]);
+        let (cli, remove) = (session.cli(), ["rm", &name, "--yes"]);
         let parts_left = async || {
             let listed: Vec<Listed> = cli.tenant(tenant, &["apps"]).query().await?;
             anyhow::Ok(listed.iter().filter(|listed| parts.contains(&listed.app)).count())
