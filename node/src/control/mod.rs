@@ -34,6 +34,7 @@ pub mod roll;
 pub mod rollout;
 pub mod sovereignty;
 mod routes;
+mod reads;
 mod containers;
 mod traffic;
 mod samples;

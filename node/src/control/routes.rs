@@ -12,7 +12,7 @@ use axum::{
 };
 use bocage_api::health::View;
 use bocage_protocol::{
-    cell::{self, Answer, Barrier, Description, Outcome, TenantAction, TenantCommand},
+    cell::{self, Answer, Description, Outcome, TenantAction, TenantCommand},
     codec,
     command::{AppShown, Command, Reply, Terms},
     id::{CellId, ContentHash, NodeId, TenantId},
@@ -26,6 +26,7 @@ use utoipa::{
     openapi::{RefOr, Schema},
 };
 
+pub(super) use super::reads::{describe, read};
 use super::{
     Control, access, api,
     auth::{Caller, Via},
@@ -425,16 +426,6 @@ pub(super) fn must_be_tenant(known: Known, tenant: TenantId) -> Result<(), No> {
     Err(no(Code::Unauthorised, "this app belongs to another tenant"))
 }
 
-/// A cell, as of its leader, if it is the caller's.
-pub(super) async fn describe(control: &Control, known: Known, cell: CellId) -> Result<Description, No> {
-    let queries = vec![cell::Query::Describe];
-    let read = Command::Read { cell, barrier: Barrier::Linear, queries };
-    let Reply::Answered(answered) = ask(control, COMMAND_MAX, read).await? else { return Err(unexpected()) };
-    let Some(Answer::Description(description)) = answered.answers.into_iter().next() else { return Err(unexpected()) };
-    must_be_tenant(known, description.tenant)?;
-    Ok(*description)
-}
-
 /// Get an app's replicas, instances and releases.
 #[utoipa::path(get, path = "/v1/cells/{cell}", params(("cell" = String, Path)), responses((status = 200, body = api::AppStatus)))]
 async fn cell_status(State(control): State<Shared>, known: Known, Path(cell): Path<CellId>) -> Said<FullStatus> {
@@ -526,17 +517,6 @@ async fn read_key(
         Answer::Value(None) => Err(no(Code::NotFound, format!("there is no key {key:?}"))),
         _ => Err(unexpected()),
     }
-}
-
-/// Asks for who it is in the same read: state and authority are of one index, and of one node where a store converges.
-pub(super) async fn read(control: &Control, known: Known, cell: CellId, query: cell::Query) -> Result<Answer, No> {
-    let queries = vec![cell::Query::Describe, query];
-    let command = Command::Read { cell, barrier: Barrier::Linear, queries };
-    let Reply::Answered(answered) = ask(control, COMMAND_MAX, command).await? else { return Err(unexpected()) };
-    let mut answers = answered.answers.into_iter();
-    let Some(Answer::Description(description)) = answers.next() else { return Err(unexpected()) };
-    must_be_tenant(known, description.tenant)?;
-    answers.next().ok_or_else(unexpected)
 }
 
 #[derive(Deserialize)]

@@ -46,7 +46,9 @@ pub async fn delete(app: &Owned, tiers: &[Member], purges: bool) -> Result<Appli
     let mut live = Vec::new();
     for tier in tiers {
         let status = tier.app.control.app_status(tier.app.cell).await?;
-        if status.removed_ms.is_some() || plan.parts.is_empty() {
+        if status.removed_ms.is_some() {
+            delete_again(tier, purges).await?;
+        } else if plan.parts.is_empty() {
             Box::pin(deletion::part(&tier.app, purges)).await?;
         } else {
             deletion::prepare(&tier.app, &status).await?;
@@ -70,6 +72,21 @@ pub async fn delete(app: &Owned, tiers: &[Member], purges: bool) -> Result<Appli
         books::keep_final(control, tenant.id(), &tier.name).await;
     }
     Ok(Applied { index: plan.index, outcome: "done".into(), number: 0 })
+}
+
+/// A deleted tier may have lost its quorum for good, which must not keep the rest of its group.
+async fn delete_again(tier: &Member, purges: bool) -> Result<(), Failure> {
+    match Box::pin(deletion::part(&tier.app, purges)).await {
+        Err(failure) if failure.is_passing() => {
+            let (name, cell) = (&tier.name, tier.app.cell.short());
+            say::warning(format!(
+                "the deleted {name} stays until it expires: {}. If its nodes return: bocage rm {cell} --purge",
+                failure.what
+            ));
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// The tiers that go with this app. A purge also takes those that are deleted already.

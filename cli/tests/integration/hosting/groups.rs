@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::{image, under_load};
 use crate::common::{
+    faults::{DAEMON, RUNNER, VOLUMES},
     hedge::{Demo, control},
     nodes::{PATIENCE, Process, within},
 };
@@ -308,6 +309,30 @@ fn commands_treat_a_group_as_one_app() {
     mesh.attempt("rollback shop").failed(4, &["no earlier release"]);
     mesh.sh("WEB=3 bocage deploy; bocage rollback shop");
     mesh.await_page(0, &host, "/", "2 1");
+}
+
+#[test]
+#[ignore = "slow: .ci/full hosting"]
+fn a_deleted_group_comes_back_from_the_one_node_that_kept_its_disk() {
+    let mesh = shop();
+    let host = mesh.live("bocage deploy");
+    mesh.await_three_copies("shop");
+    mesh.sh("bocage exec shop -s store -- sh -c 'echo kept > /data/note; sync'; bocage rm shop --yes");
+    within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
+    for node in [0, 1] {
+        mesh.burn(node);
+        mesh.restart(node, &[VOLUMES, RUNNER, DAEMON]);
+    }
+    mesh.await_output("bocage apps --deleted | grep -c 'kept until'", "2");
+
+    mesh.await_output("bocage undelete shop", &host);
+    mesh.await_page(0, &host, "/", "1 1");
+    assert_eq!(mesh.sh("bocage exec shop -s store -- cat /data/note"), "kept\n");
+
+    let cell = mesh.ask("status shop")["cells"][0]["cell"].clone();
+    let purged = mesh.tries(&format!("bocage rm {cell} --purge --yes")).err;
+    assert!(purged.contains("the deleted shop-web stays until it expires"), "{purged}");
+    within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
 }
 
 #[test]
