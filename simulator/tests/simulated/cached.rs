@@ -52,15 +52,17 @@ impl Part for Voter {
 
 fn replaces_and_pays(seed: u64) {
     let crash = |n: u64| fault(2 + n * 9 + seed % 7, 1 + seed % 4, "crash", "who = { any = 1 }");
+    // The cached app is deployed whenever this one is tried, so both need the same home.
     let scenario = parsed(&format!(
-        "name = 'cache'\nduration_s = 40\nsettle_s = 80\nworkload = {{ clients = 0 }}\napp = [{{ name = 'shop' }}]\n\
+        "name = 'cache'\nduration_s = 40\nsettle_s = 80\nworkload = {{ clients = 0 }}\n\
+         app = [{{ name = 'shop', home = ['FR'] }}]\n\
          population = [{{ jurisdiction = 'FR', operators = 4 }}, {{ jurisdiction = 'CN', operators = 2 }}]\n{}",
         (0..3).map(crash).collect::<String>()
     ));
     let (report, _) =
         run_with::<Bucketed<Voter>>(&scenario, seed, &Options { cores: Cores::One, ..Options::default() });
     assert_eq!(report.violations, [], "seed {seed}");
-    let app = NEWEST.take().expect("the app was deployed");
+    let app = NEWEST.take().unwrap_or_else(|| panic!("seed {seed}: the app was not deployed"));
     let cache = Cache::of(&app).unwrap();
     let ([remote], [(declined, _)]) = (&cache.remotes[..], &cache.declined[..]) else {
         panic!("seed {seed}: {cache:?}")
