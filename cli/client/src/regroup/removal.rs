@@ -13,6 +13,10 @@ use crate::{
     say,
 };
 
+/// Advice for a purge that a deleted app's nodes did not commit.
+const WITHOUT_QUORUM: &str =
+    "try again if most of its nodes return. Otherwise each erases its copy when it expires: bocage apps --deleted";
+
 impl Plan {
     /// Deletes the tiers that are not in this record, once all steps have succeeded.
     pub(crate) fn retire_others(&mut self, group: &Group, record: &Record) -> Result<(), Failure> {
@@ -60,7 +64,10 @@ pub async fn delete(app: &Owned, tiers: &[Member], purges: bool) -> Result<Appli
         for tier in live {
             Box::pin(deletion::part(&tier.app, purges)).await?;
         }
-        return deletion::submit(control, tenant, *cell, purges).await;
+        return match deletion::submit(control, tenant, *cell, purges).await {
+            Err(failure) if failure.is_passing() && status.removed_ms.is_some() => Err(failure.next(WITHOUT_QUORUM)),
+            result => result,
+        };
     }
     plan.commit_order().await?;
     if let Some(problem) = operation::until_ended(app, &plan.id(), false).await?.as_ref().and_then(operation::leftover)

@@ -317,6 +317,7 @@ fn a_deleted_group_comes_back_from_the_one_node_that_kept_its_disk() {
     let mesh = shop();
     let host = mesh.live("bocage deploy");
     mesh.await_three_copies("shop");
+    let first = mesh.ask("status shop")["cells"][0]["cell"].clone();
     mesh.sh("bocage exec shop -s store -- sh -c 'echo kept > /data/note; sync'; bocage rm shop --yes");
     within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
     for node in [0, 1] {
@@ -333,6 +334,9 @@ fn a_deleted_group_comes_back_from_the_one_node_that_kept_its_disk() {
     let purged = mesh.tries(&format!("bocage rm {cell} --purge --yes")).err;
     assert!(purged.contains("the deleted shop-web stays until it expires"), "{purged}");
     within(PATIENCE, "no app is left", || texts(&mesh.ask("ls"), "app").is_empty());
+
+    let refused = mesh.tries(&format!("bocage rm {first} --purge --yes"));
+    assert!(refused.code != 0 && refused.err.contains("each erases its copy when it expires"), "{}", refused.err);
 }
 
 #[test]
