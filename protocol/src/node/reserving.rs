@@ -9,7 +9,7 @@ use crate::{
     id::{CellId, NodeId, TenantId},
     internal::{Reserve, Wait, Waits, Wanted, pause::Pauses},
     machine::Machine as _,
-    reserve::{self, Conditions, Step},
+    reserve::{Conditions, Step},
     resources::Resources,
     time::Now,
 };
@@ -114,7 +114,7 @@ impl Node {
             is_open
                 && app.voters().any(|voter| voter == from)
                 && app.policy.instance == *size
-                && reserve::is_failover(&app, |node| self.is_gone(node))
+                && self.reserves.is_failover(&app, |node| self.is_gone(node))
         })
     }
 

@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use super::urgency;
 use crate::{
     capacity::{Capabilities, Terms},
     cell::Description,
@@ -45,6 +46,8 @@ pub(super) struct App {
     pub(super) successor: Option<Successor>,
     /// It is down, and its leader has found no voter that would run it.
     pub(super) is_stranded: bool,
+    /// This node has seen an instance since the tenant last stopped it. Standbys of 0.3.0 do not record that.
+    has_run: bool,
     /// The record holds a promise of this node, in force or not.
     pub(super) is_signed_here: bool,
     /// That of a voter who has begun to pause.
@@ -71,20 +74,24 @@ impl Ledger {
     pub(super) fn update(&mut self, cell: CellId, app: Option<&Arc<Description>>) -> bool {
         let had_any = self.has(cell);
         self.shares.remove(&cell);
-        self.apps.remove(&cell);
+        let had_run = self.apps.remove(&cell).is_some_and(|app| app.has_run);
         self.paused.remove(&cell);
         let Some(app) = app.filter(|app| app.removed.is_none() && app.voters().any(|voter| voter == self.me)) else {
             return had_any;
         };
         self.shares.extend(Share::of(self.me, app).map(|share| (cell, share)));
         let pauses = Pauses::of(app);
-        self.apps.extend(App::of(self.me, app, &pauses).map(|app| (cell, app)));
+        self.apps.extend(App::of(self.me, app, &pauses, had_run).map(|app| (cell, app)));
         self.paused.extend(pauses.under_way().filter(|claim| claim.node == self.me).map(|_| cell));
         had_any || self.has(cell)
     }
 
     fn has(&self, cell: CellId) -> bool {
         self.shares.contains_key(&cell) || self.apps.contains_key(&cell) || self.paused.contains(&cell)
+    }
+
+    pub(super) fn is_failover(&self, app: &Description, is_gone: impl Fn(NodeId) -> bool) -> bool {
+        urgency::is_failover(app, is_gone, self.apps.get(&app.cell).is_some_and(|app| app.has_run))
     }
 
     /// The room that the instances of paused nodes take here.
@@ -156,7 +163,7 @@ impl Share {
 }
 
 impl App {
-    fn of(me: NodeId, app: &Arc<Description>, pauses: &Pauses) -> Option<Self> {
+    fn of(me: NodeId, app: &Arc<Description>, pauses: &Pauses, had_run: bool) -> Option<Self> {
         let is_signed_here = Promise::is_signed_by(app, me);
         let was_stopped = app.policy.scale.max == 0 && Promise::has_been_wanted(app);
         if !is_signed_here && !was_stopped && !Successor::is_needed_by(app) {
@@ -179,6 +186,7 @@ impl App {
             is_stranded: app.leases.is_empty()
                 && Successor::is_needed_by(app)
                 && Waits::of(app).for_a(Wanted::Instance).next().is_some(),
+            has_run: app.policy.scale.max > 0 && (had_run || !app.leases.is_empty()),
             is_signed_here,
             price_limit: InstanceBudget::limit_of(app),
             is_unfit: is_broken || is_evicted,

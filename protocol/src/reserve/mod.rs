@@ -27,8 +27,8 @@ use crate::{
     time::Instant,
 };
 
+pub(crate) use self::review::Conditions;
 pub use self::{ledger::Ledger, relief::FOR_RESERVES};
-pub(crate) use self::{review::Conditions, urgency::is_failover};
 
 /// Changes within this time share one review.
 const SETTLE: Duration = Duration::from_millis(100);
@@ -119,6 +119,11 @@ impl Reserves {
         !self.ledger.paused.is_empty()
     }
 
+    /// Whether a new instance of the app would replace one that is lost or must leave.
+    pub(crate) fn is_failover(&self, app: &Description, is_gone: impl Fn(NodeId) -> bool) -> bool {
+        self.ledger.is_failover(app, is_gone)
+    }
+
     /// What new work must leave free.
     pub(crate) fn reserve(&mut self) -> &Reserve {
         self.reserve.get_or_insert_with(|| {
@@ -153,7 +158,7 @@ impl Reserves {
             let app = &self.ledger.apps[other];
             let moves_for_a_pause = pausing.contains(&promise.writer) && app.visitor.is_none();
             let shares_writer = asker.is_some_and(|asker| asker.writer == promise.writer);
-            let fails_over_first = !is_promised && (shares_writer || is_failover(&app.description, &is_gone));
+            let fails_over_first = !is_promised && (shares_writer || self.is_failover(&app.description, &is_gone));
             moves_for_a_pause || fails_over_first
         };
         let due = self.ledger.promises().filter(is_due).filter(|(other, _)| *other != cell && !has_grant(*other));

@@ -5,10 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    is_failover,
-    ledger::{App, Ledger},
-};
+use super::ledger::{App, Ledger};
 use crate::{
     capacity::{Capabilities, Terms},
     cell::data::DataBug,
@@ -93,7 +90,9 @@ pub(super) fn review(ledger: &Ledger, node: &Conditions<'_>, recent: impl Fn(Cel
         _ => None,
     };
     let mut promises: Vec<_> = ledger.apps.iter().filter_map(own).filter(|(_, promise)| promise.writer != me).collect();
-    promises.sort_by_cached_key(|(cell, _)| !is_failover(&ledger.apps[cell].description, |it| !node.reaches(me, it)));
+    promises.sort_by_cached_key(|(cell, _)| {
+        !ledger.is_failover(&ledger.apps[cell].description, |it| !node.reaches(me, it))
+    });
     for (cell, promise) in promises {
         let obstacle = ledger.apps[&cell].obstacle(node.terms.as_ref(), node.capabilities);
         let obstacle = obstacle.or_else(|| shortage(&verdict.promised, &promise, &room));

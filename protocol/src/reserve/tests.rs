@@ -342,7 +342,23 @@ fn a_host_recognises_a_failover_from_its_own_replica() {
         let mut world = World::new(0, &[0]);
         change(&mut world);
         let is_gone = |node| world.lost.iter().any(|host| world.hosts[*host].node() == node);
-        assert_eq!(is_failover(&world.apps[0], is_gone), expected, "{name}");
+        assert_eq!(world.reserves.is_failover(&world.apps[0], is_gone), expected, "{name}");
+    }
+}
+
+#[test]
+fn a_writer_whose_standbys_keep_no_records_remembers_that_its_app_ran() {
+    for (is_stopped_between, expected) in [(false, true), (true, false)] {
+        let mut world = World::new(0, &[ME]);
+        world.apps[0].rules = 29;
+        world.run(5);
+        assert!(!world.reserves.is_failover(&world.apps[0], |_| false), "its instance is well");
+        world.apps[0].leases.clear();
+        world.apps[0].policy.scale.max = u32::from(!is_stopped_between);
+        world.run(5).apps[0].policy.scale.max = 1;
+        world.run(5);
+        assert!(!Promise::has_been_wanted(&world.apps[0]));
+        assert_eq!(world.reserves.is_failover(&world.apps[0], |_| false), expected, "stopped: {is_stopped_between}");
     }
 }
 

@@ -6,9 +6,12 @@ use crate::{
     internal::{Promise, pause::Pauses},
 };
 
+/// From these rules on all voters write the records that show that an app has run.
+const RULES_OF_RECORDED_RUNS: u32 = 30;
+
 /// Whether a new instance would replace one that is lost or must leave. `is_gone` is true of a node that is
-/// unreachable or drains.
-pub(crate) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool) -> bool {
+/// unreachable or drains. `has_run`: this node has seen an instance since the tenant last stopped the app.
+pub(super) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool, has_run: bool) -> bool {
     let data = app.data().filter(|_| app.policy.has_volumes()).unwrap_or_default();
     let pauses = Pauses::of(app);
     let must_leave = |lease: &LeaseInfo| {
@@ -27,7 +30,8 @@ pub(crate) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool) -
     let at_home = app.leases.iter().filter(|lease| lease.retired.is_none() && !app.policy.is_away(lease.jurisdiction));
     let (leaving, staying): (Vec<_>, Vec<_>) = at_home.partition(|lease| must_leave(lease));
     // Once the lost lease has ended, these tell the app from one that its tenant has just started.
-    let has_lost_one = !leaving.is_empty() || app.voters().any(&is_gone) || Promise::has_been_wanted(app);
+    let was_running = Promise::has_been_wanted(app) || (has_run && app.rules < RULES_OF_RECORDED_RUNS);
+    let has_lost_one = !leaving.is_empty() || app.voters().any(&is_gone) || was_running;
     let is_short = app.policy.scale.max > 0 && staying.len() < app.policy.scale.min.max(1) as usize;
     app.removed.is_none() && is_short && has_lost_one
 }
