@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, fmt};
 
-use http::{Request, header};
+use http::{HeaderName, Request, header};
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 /// Access log entries in one response.
 pub const VISITS_PAGE_MAX: usize = 1_000;
 
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 /// Each text of an entry. A longer one is cut.
 const TEXT_BYTES_MAX: usize = 256;
 /// Beside all that is not ASCII.
@@ -44,15 +45,16 @@ pub struct Visit {
 impl Visit {
     #[doc(hidden)]
     pub fn of<B>(request: &Request<B>) -> Self {
-        let field = |name: &str| request.headers().get(name).map(header::HeaderValue::as_bytes).unwrap_or_default();
+        let field =
+            |name: HeaderName| request.headers().get(name).map(header::HeaderValue::as_bytes).unwrap_or_default();
         Self {
-            client: text(field("x-real-ip")),
+            client: text(field(REAL_IP)),
             method: text(request.method().as_str().as_bytes()),
             host: text(request.uri().host().unwrap_or_default().as_bytes()),
             path: text(request.uri().path().as_bytes()),
             status: 499,
-            referrer: text(field("referer").split(|byte| b"?#".contains(byte)).next().unwrap_or_default()),
-            user_agent: text(field("user-agent")),
+            referrer: text(field(header::REFERER).split(|byte| b"?#".contains(byte)).next().unwrap_or_default()),
+            user_agent: text(field(header::USER_AGENT)),
             ..Self::default()
         }
     }
@@ -69,6 +71,7 @@ impl fmt::Display for Visit {
     }
 }
 
+#[inline]
 fn text(bytes: &[u8]) -> String {
     let mut text = Cow::from(percent_encode(&bytes[..bytes.len().min(TEXT_BYTES_MAX)], ESCAPED)).into_owned();
     text.truncate(TEXT_BYTES_MAX);

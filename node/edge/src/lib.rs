@@ -23,6 +23,7 @@ mod load;
 mod standby;
 mod sticky;
 mod cache;
+mod visits;
 mod forward;
 mod pool;
 mod multiplex;
@@ -83,6 +84,7 @@ pub use websocket::{is_websocket, map_incoming};
 pub mod internal {
     pub use crate::cache::{Accounts, AppCache, Caches, Counts, Plan as CachePlan, Saved, fuzz as fuzz_cache_fields};
     pub use crate::sticky::{Visit, Wish, fuzz as fuzz_sticky_cookie};
+    pub use crate::visits::{header_bytes, visit_of, write_visit};
 }
 
 /// Connections of clients at once; a further one is closed.

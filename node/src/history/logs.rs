@@ -74,7 +74,7 @@ pub(crate) fn copied(folder: &Path, cell: CellId) -> Vec<LogLine> {
 
 pub(super) fn store_copies(folder: &Path, cell: CellId, lines: &[LogLine]) -> io::Result<()> {
     static UNCHECKED_BYTES: Mutex<u64> = Mutex::new(0);
-    append(folder, copy_paths(folder, cell), COPY_BYTES_MAX, lines, &mut lock(&UNCHECKED_BYTES))
+    append(folder, copy_paths(folder, cell), COPY_BYTES_MAX, &encode(lines), &mut lock(&UNCHECKED_BYTES))
 }
 
 pub(crate) fn erase(folder: &Path, cell: CellId) -> io::Result<()> {
@@ -119,7 +119,7 @@ impl Writer {
         for (lines, dropped) in self.output.take_new() {
             let lines = self.unstored(lines, dropped);
             let Some(paths) = lines.first().map(|line| paths(&self.folder, line.instance.cell)) else { continue };
-            let error = append(&self.folder, paths, FILE_BYTES_MAX, &lines, &mut self.unchecked_bytes).err();
+            let error = append(&self.folder, paths, FILE_BYTES_MAX, &encode(&lines), &mut self.unchecked_bytes).err();
             all.extend(lines);
             if !std::mem::replace(&mut self.is_failing, error.is_some())
                 && let Some(error) = error
@@ -148,10 +148,9 @@ pub(super) fn append(
     folder: &Path,
     [newer, older]: [PathBuf; 2],
     file_bytes_max: u64,
-    lines: &[impl serde::Serialize],
+    bytes: &[u8],
     unchecked_bytes: &mut u64,
 ) -> io::Result<()> {
-    let bytes = encode(lines);
     *unchecked_bytes += bytes.len() as u64;
     if *unchecked_bytes >= CHECK_BYTES {
         *unchecked_bytes = bytes.len() as u64;
@@ -163,15 +162,19 @@ pub(super) fn append(
         Ok(_) => {}
         Err(_) => fs::DirBuilder::new().recursive(true).mode(0o700).create(folder.join(DIRECTORY))?,
     }
-    File::options().create(true).append(true).open(newer)?.write_all(&bytes)
+    File::options().create(true).append(true).open(newer)?.write_all(bytes)
+}
+
+pub(super) fn encode(lines: &[impl serde::Serialize]) -> Vec<u8> {
+    encode_by(lines, |line, bytes| serde_json::to_writer(bytes, line).expect("it is plain JSON"))
 }
 
 /// The line break comes first, so that a torn line does not spoil the next one.
-pub(super) fn encode(lines: &[impl serde::Serialize]) -> Vec<u8> {
+pub(super) fn encode_by<T>(lines: &[T], write: impl Fn(&T, &mut Vec<u8>)) -> Vec<u8> {
     let mut bytes = Vec::new();
     for line in lines {
         bytes.push(b'\n');
-        serde_json::to_writer(&mut bytes, line).expect("it is plain JSON");
+        write(line, &mut bytes);
     }
     bytes
 }

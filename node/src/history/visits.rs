@@ -2,10 +2,11 @@
 
 use std::{fs, path::Path, time::Duration};
 
+use bocage_edge::internal::write_visit;
 use bocage_protocol::id::CellId;
 use bocage_task::{blocking, internal::Interval, lock};
 
-use super::logs::{append, visit_paths};
+use super::logs::{append, encode_by, visit_paths};
 use crate::{
     apps::Host,
     traffic::{Meters, VISITS_PAGE_MAX, Visit},
@@ -26,7 +27,8 @@ pub(super) async fn run(host: &Host) {
 
 fn flush(folder: &Path, meters: &Meters, unchecked_bytes: &mut u64) {
     for (cell, visits) in meters.take_visits() {
-        if let Err(error) = append(folder, visit_paths(folder, cell), ACCESS_BYTES_MAX, &visits, unchecked_bytes) {
+        let lines = encode_by(&visits, write_visit);
+        if let Err(error) = append(folder, visit_paths(folder, cell), ACCESS_BYTES_MAX, &lines, unchecked_bytes) {
             tracing::debug!(%error, %cell, "cannot store an access log");
         }
     }
@@ -57,7 +59,8 @@ mod tests {
         let visits: Vec<_> =
             (1..=5_000).map(|id| bocage_formats::fill!(Visit { id, path: "x".repeat(1_500) })).collect();
         for batch in visits.chunks(1_000) {
-            append(folder, visit_paths(folder, cell), ACCESS_BYTES_MAX, batch, &mut 0).unwrap();
+            append(folder, visit_paths(folder, cell), ACCESS_BYTES_MAX, &encode_by(batch, write_visit), &mut 0)
+                .unwrap();
         }
         let ids = |after| read(folder, &meters, cell, after).into_iter().map(|it| it.id);
         assert!(ids(None).eq(4_001..=5_000) && ids(Some(0)).eq(3_001..=4_000) && ids(Some(3_500)).eq(3_501..=4_500));

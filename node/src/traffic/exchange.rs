@@ -7,13 +7,16 @@ use std::{
     time::Instant,
 };
 
-use bocage_edge::{is_websocket, map_incoming};
+use bocage_edge::{
+    internal::{header_bytes, visit_of},
+    is_websocket, map_incoming,
+};
 use bocage_node_core::runtime::Activity;
 use bocage_protocol::time::millis;
 use bocage_task::lock;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::{HeaderMap, Request, Response};
+use http::{Request, Response};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
 use super::{
@@ -38,9 +41,8 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub(crate) async fn begin(meter: Arc<Meter>, request: Request<Body>, began: Instant) -> (Self, Request<Body>) {
         let is_skipped = lock(&meter.visits).skip_if_full();
-        let exchange =
-            Self { meter: meter.clone(), began, visit: (!is_skipped).then(|| Box::new(Visit::of(&request))) };
-        let head = request.uri().path_and_query().map_or(0, |it| it.as_str().len()) + size(request.headers());
+        let exchange = Self { meter: meter.clone(), began, visit: (!is_skipped).then(|| visit_of(&request)) };
+        let head = request.uri().path_and_query().map_or(0, |it| it.as_str().len()) + header_bytes(request.headers());
         meter.pass(Direction::Received, head).await;
         let activity = request.extensions().get::<Activity>().cloned();
         // Each piece is activity, although the edge saw only the frame that it is part of.
@@ -62,7 +64,7 @@ impl Exchange {
             (Ok(it), Some(visit)) => visit.status = if is_websocket(it) { 101 } else { it.status().as_u16() },
         }
         let response = result?;
-        let head = size(response.headers());
+        let head = header_bytes(response.headers());
         self.meter.pass(Direction::Sent, head).await;
         Ok(response.map(|body| Metered::wrap(body, self.meter.clone(), Direction::Sent, Some(self))))
     }
@@ -77,11 +79,6 @@ impl Drop for Exchange {
             self.meter.visited.notify_one();
         }
     }
-}
-
-/// As HTTP/1.1 sends them.
-fn size(headers: &HeaderMap) -> usize {
-    headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum()
 }
 
 struct Metered {
