@@ -64,7 +64,7 @@ async fn count_paths(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<(&'stat
     let mut subject = Subject::new(callgrind::demo(bocage, scratch.path())?);
     for (name, route, _) in PATHS {
         eprintln!("deploying {name}");
-        subject.load(route).await.context(name)?;
+        deploy(&mut subject, route).await.context(name)?;
     }
     let mut counts = Vec::new();
     for (name, route, requests) in PATHS {
@@ -72,6 +72,16 @@ async fn count_paths(bocage: &Bocage, runs: usize) -> anyhow::Result<Vec<(&'stat
         counts.push((name, count_undisturbed(&mut subject, route, requests, runs).await.context(name)?));
     }
     Ok(counts)
+}
+
+/// A node pauses while callgrind translates new code, and a deploy times out if that breaks a link.
+async fn deploy(subject: &mut Subject, route: Route) -> anyhow::Result<()> {
+    for _ in 1..ATTEMPTS_MAX {
+        let Err(error) = subject.load(route).await else { return Ok(()) };
+        eprintln!("repeating the deploy: {error:#}");
+        await_quic(&subject.demo)?;
+    }
+    subject.load(route).await.map(drop)
 }
 
 /// Callgrind slows the nodes so much that a link may break, or a cell elect another leader.

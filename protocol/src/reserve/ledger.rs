@@ -26,6 +26,8 @@ pub struct Ledger {
     pub(super) apps: BTreeMap<CellId, App>,
     /// The cells in which this node has begun a pause.
     pub(super) paused: BTreeSet<CellId>,
+    /// The apps that have had no instance since their tenants stopped them.
+    stopped: BTreeSet<CellId>,
 }
 
 /// This node's part of the room for an app's replacement replicas.
@@ -46,8 +48,6 @@ pub(super) struct App {
     pub(super) successor: Option<Successor>,
     /// It is down, and its leader has found no voter that would run it.
     pub(super) is_stranded: bool,
-    /// This node has seen an instance since the tenant last stopped it. Standbys of 0.3.0 do not record that.
-    has_run: bool,
     /// The record holds a promise of this node, in force or not.
     pub(super) is_signed_here: bool,
     /// That of a voter who has begun to pause.
@@ -63,7 +63,8 @@ impl Ledger {
     /// For a node with these apps.
     #[must_use]
     pub fn of<'a>(me: NodeId, apps: impl IntoIterator<Item = &'a Arc<Description>>) -> Self {
-        let mut ledger = Self { me, shares: BTreeMap::new(), apps: BTreeMap::new(), paused: BTreeSet::new() };
+        let (shares, paused, stopped) = Default::default();
+        let mut ledger = Self { me, shares, apps: BTreeMap::new(), paused, stopped };
         for app in apps {
             ledger.update(app.cell, Some(app));
         }
@@ -74,14 +75,18 @@ impl Ledger {
     pub(super) fn update(&mut self, cell: CellId, app: Option<&Arc<Description>>) -> bool {
         let had_any = self.has(cell);
         self.shares.remove(&cell);
-        let had_run = self.apps.remove(&cell).is_some_and(|app| app.has_run);
+        self.apps.remove(&cell);
+        let was_stopped = self.stopped.remove(&cell);
         self.paused.remove(&cell);
         let Some(app) = app.filter(|app| app.removed.is_none() && app.voters().any(|voter| voter == self.me)) else {
             return had_any;
         };
+        if app.policy.scale.max == 0 || (was_stopped && app.leases.is_empty()) {
+            self.stopped.insert(cell);
+        }
         self.shares.extend(Share::of(self.me, app).map(|share| (cell, share)));
         let pauses = Pauses::of(app);
-        self.apps.extend(App::of(self.me, app, &pauses, had_run).map(|app| (cell, app)));
+        self.apps.extend(App::of(self.me, app, &pauses).map(|app| (cell, app)));
         self.paused.extend(pauses.under_way().filter(|claim| claim.node == self.me).map(|_| cell));
         had_any || self.has(cell)
     }
@@ -91,7 +96,7 @@ impl Ledger {
     }
 
     pub(super) fn is_failover(&self, app: &Description, is_gone: impl Fn(NodeId) -> bool) -> bool {
-        urgency::is_failover(app, is_gone, self.apps.get(&app.cell).is_some_and(|app| app.has_run))
+        urgency::is_failover(app, is_gone, self.stopped.contains(&app.cell))
     }
 
     /// The room that the instances of paused nodes take here.
@@ -163,7 +168,7 @@ impl Share {
 }
 
 impl App {
-    fn of(me: NodeId, app: &Arc<Description>, pauses: &Pauses, had_run: bool) -> Option<Self> {
+    fn of(me: NodeId, app: &Arc<Description>, pauses: &Pauses) -> Option<Self> {
         let is_signed_here = Promise::is_signed_by(app, me);
         let was_stopped = app.policy.scale.max == 0 && Promise::has_been_wanted(app);
         if !is_signed_here && !was_stopped && !Successor::is_needed_by(app) {
@@ -186,7 +191,6 @@ impl App {
             is_stranded: app.leases.is_empty()
                 && Successor::is_needed_by(app)
                 && Waits::of(app).for_a(Wanted::Instance).next().is_some(),
-            has_run: app.policy.scale.max > 0 && (had_run || !app.leases.is_empty()),
             is_signed_here,
             price_limit: InstanceBudget::limit_of(app),
             is_unfit: is_broken || is_evicted,

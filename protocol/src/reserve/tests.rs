@@ -347,18 +347,30 @@ fn a_host_recognises_a_failover_from_its_own_replica() {
 }
 
 #[test]
-fn a_writer_whose_standbys_keep_no_records_remembers_that_its_app_ran() {
-    for (is_stopped_between, expected) in [(false, true), (true, false)] {
+fn beside_old_voters_an_app_without_an_instance_is_down_unless_it_was_stopped() {
+    // What this node sees in turn: `scale.min`, `scale.max`, and whether an instance runs.
+    type Seen = (u32, u32, bool);
+    let (running, down, stopped) = ((1, 1, true), (1, 1, false), (0, 0, false));
+    let cases: [(&str, u32, &[Seen], bool); 7] = [
+        ("its instance is well", 29, &[running], false),
+        ("its instance here has ended", 29, &[running, down], true),
+        ("it was down when this node joined or restarted", 29, &[down], true),
+        ("its tenant stops it and starts it again", 29, &[running, stopped, down, down], false),
+        ("it fails after such a start", 29, &[stopped, down, running, down], true),
+        ("its tenant asks for more instances", 29, &[running, (3, 3, true)], false),
+        ("new standbys would have recorded a run", RULES_MAX, &[down], false),
+    ];
+    for (name, rules, seen, expected) in cases {
         let mut world = World::new(0, &[ME]);
-        world.apps[0].rules = 29;
-        world.run(5);
-        assert!(!world.reserves.is_failover(&world.apps[0], |_| false), "its instance is well");
-        world.apps[0].leases.clear();
-        world.apps[0].policy.scale.max = u32::from(!is_stopped_between);
-        world.run(5).apps[0].policy.scale.max = 1;
-        world.run(5);
-        assert!(!Promise::has_been_wanted(&world.apps[0]));
-        assert_eq!(world.reserves.is_failover(&world.apps[0], |_| false), expected, "stopped: {is_stopped_between}");
+        let leases = world.apps[0].leases.clone();
+        for &(min, max, runs) in seen {
+            let app = &mut world.apps[0];
+            (app.rules, app.policy.scale.min, app.policy.scale.max) = (rules, min, max);
+            app.leases = if runs { leases.clone() } else { Vec::new() };
+            world.run(5);
+        }
+        assert!(!Promise::has_been_wanted(&world.apps[0]), "{name}");
+        assert_eq!(world.reserves.is_failover(&world.apps[0], |_| false), expected, "{name}");
     }
 }
 

@@ -3,15 +3,15 @@
 use crate::{
     cell::{Cause, Description, InstanceState, LeaseInfo, Placement, data::DataState},
     id::NodeId,
-    internal::{Promise, pause::Pauses},
+    internal::{Promise, Successor, pause::Pauses},
 };
 
-/// From these rules on all voters write the records that show that an app has run.
+/// Before these rules an app's standbys may be too old to record that it has run.
 const RULES_OF_RECORDED_RUNS: u32 = 30;
 
 /// Whether a new instance would replace one that is lost or must leave. `is_gone` is true of a node that is
-/// unreachable or drains. `has_run`: this node has seen an instance since the tenant last stopped the app.
-pub(super) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool, has_run: bool) -> bool {
+/// unreachable or drains. `was_stopped`: this node has seen the tenant stop the app, and no instance since.
+pub(super) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool, was_stopped: bool) -> bool {
     let data = app.data().filter(|_| app.policy.has_volumes()).unwrap_or_default();
     let pauses = Pauses::of(app);
     let must_leave = |lease: &LeaseInfo| {
@@ -30,7 +30,8 @@ pub(super) fn is_failover(app: &Description, is_gone: impl Fn(NodeId) -> bool, h
     let at_home = app.leases.iter().filter(|lease| lease.retired.is_none() && !app.policy.is_away(lease.jurisdiction));
     let (leaving, staying): (Vec<_>, Vec<_>) = at_home.partition(|lease| must_leave(lease));
     // Once the lost lease has ended, these tell the app from one that its tenant has just started.
-    let was_running = Promise::has_been_wanted(app) || (has_run && app.rules < RULES_OF_RECORDED_RUNS);
+    let may_lack_records = app.rules < RULES_OF_RECORDED_RUNS && Successor::is_needed_by(app);
+    let was_running = Promise::has_been_wanted(app) || (may_lack_records && !was_stopped);
     let has_lost_one = !leaving.is_empty() || app.voters().any(&is_gone) || was_running;
     let is_short = app.policy.scale.max > 0 && staying.len() < app.policy.scale.min.max(1) as usize;
     app.removed.is_none() && is_short && has_lost_one
