@@ -14,7 +14,7 @@ pub mod manifest;
 pub mod internal {
     pub use crate::cell::{
         contract::signer::{Orphaned, Signer},
-        state::rules::RULES_OF_OPERATORS,
+        state::rules::{RULES_OF_OPERATORS, RULES_OF_RECORDED_RUNS},
         successor::{InstanceBudget, Promise, Successor},
         waits::{Wait, Waits, Wanted},
     };

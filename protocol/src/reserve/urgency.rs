@@ -3,11 +3,8 @@
 use crate::{
     cell::{Cause, Description, InstanceState, LeaseInfo, Placement, data::DataState},
     id::NodeId,
-    internal::{Promise, Successor, pause::Pauses},
+    internal::{Promise, RULES_OF_RECORDED_RUNS, Successor, pause::Pauses},
 };
-
-/// Before these rules an app's standbys may be too old to record that it has run.
-const RULES_OF_RECORDED_RUNS: u32 = 30;
 
 /// Whether a new instance would replace one that is lost or must leave. `is_gone` is true of a node that is
 /// unreachable or drains. `was_stopped`: this node has seen the tenant stop the app, and no instance since.

@@ -32,6 +32,8 @@ pub const RULES_OF_CACHES: u32 = 30;
 pub const RULES_OF_OPERATORS: u32 = 30;
 /// From these rules on the cell keeps the voters' claims to pause.
 pub const RULES_OF_PAUSES: u32 = 30;
+/// From these rules on every standby of an app records that it has run.
+pub const RULES_OF_RECORDED_RUNS: u32 = 30;
 /// From these rules on failed releases leave the history first, and a first release that failed is marked.
 pub(crate) const RULES_OF_WORKING_HISTORY: u32 = 30;
 /// From these rules on a release records the commit that it was deployed from.
