@@ -156,13 +156,13 @@ fn databases_survive_a_partition_a_pause_and_a_blackout() {
 }
 
 #[test]
-#[ignore = "slow: .ci/full hosting"]
+#[ignore = "slow: .ci/full large"]
 fn databases_survive_many_faults_with_a_spare_node() {
     survive(4, &FAULTS, 24);
 }
 
 #[test]
-#[ignore = "slow: .ci/full hosting"]
+#[ignore = "slow: .ci/full large"]
 fn databases_survive_many_faults_on_three_nodes() {
     survive(3, &FAULTS, 28);
 }

@@ -6,7 +6,7 @@ use crate::common::{
 };
 
 #[test]
-#[ignore = "slow: .ci/full hosting"]
+#[ignore = "slow: .ci/full large"]
 fn wordpress_keeps_a_post_and_an_upload() {
     let wordpress = image("wordpress");
     let mesh = Demo::isolated(4);
@@ -37,7 +37,7 @@ fn wordpress_keeps_a_post_and_an_upload() {
 
 /// Also prints the memory that it took.
 #[test]
-#[ignore = "slow: .ci/full hosting"]
+#[ignore = "slow: .ci/full large"]
 fn a_two_gib_image_deploys_after_an_interruption() {
     let busybox = image("busybox");
     let mesh = Demo::isolated(3);

@@ -22,7 +22,7 @@ impl Demo {
 
 /// Also prints the times beside restic's, for docs/benchmarks.md.
 #[test]
-#[ignore = "slow: .ci/full hosting"]
+#[ignore = "slow: .ci/full large"]
 fn a_small_append_to_two_gib_makes_a_small_backup() {
     let busybox = image("busybox");
     let mesh = Demo::isolated(3);
@@ -51,7 +51,7 @@ fn a_small_append_to_two_gib_makes_a_small_backup() {
 }
 
 #[test]
-#[ignore = "slow: .ci/full hosting"]
+#[ignore = "slow: .ci/full large"]
 fn a_restore_of_two_gib_finishes_without_its_command_and_without_the_node_that_began_it() {
     const VOLUME_BYTES: u64 = 2 << 30;
     const COPY_PATIENCE: Duration = Duration::from_mins(15);
