@@ -20,7 +20,7 @@ use crate::{
     codec::Blob,
     id::{CellId, NodeId, ReplicaId},
     identity::{Certified, NodeIdentity},
-    internal::pause::Pauses,
+    internal::{Reserve, pause::Pauses},
     interned::InternedMap,
     lease::Leases,
     machine::Deadline,
@@ -176,6 +176,11 @@ impl Balance {
         }
     }
 
+    pub(crate) fn reserves(&self) -> BTreeMap<NodeId, Reserve> {
+        let read = |record: &Shared| Some((NodeId(record.signer().0), Reserve::reported_in(&record.body.content)?));
+        self.reports.values().filter_map(read).collect()
+    }
+
     /// Whether a node has a current report, and is not known to be down. Every node that hosts anything reports.
     pub(crate) fn is_alive(&self, node: NodeId, parts: Parts<'_>) -> bool {
         let by = self.reports.get(&node).and_then(|record| record.certificate().ok()?);
@@ -322,7 +327,8 @@ impl Balance {
         }
         let local = if is_idle { Vec::new() } else { parts.market.inventory().candidates() };
         let rows = census::rows(parts.identity.certified(), apps, &self.providers(parts, &local));
-        let content = self.pings.measurements().beside(Holdings { rows, offer: parts.market.bookable() });
+        let holdings = Holdings { rows, offer: parts.market.bookable() };
+        let content = parts.market.reserve().report(holdings, self.pings.measurements());
         if self.published.as_ref().is_some_and(|(before, _)| *before == content) {
             return None;
         }

@@ -9,7 +9,7 @@ use crate::{
     id::{CellId, NodeId, TenantId},
     internal::{Reserve, Wait, Waits, Wanted, pause::Pauses},
     machine::Machine as _,
-    reserve::{Conditions, Step},
+    reserve::{Conditions, Reports, Step},
     resources::Resources,
     time::Now,
 };
@@ -59,8 +59,9 @@ impl Node {
             held,
             linked: cells.linked(),
         };
-        let steps = reserves.review(now.instant, &node, || balance.view(Parts { identity, market, cells, leases }));
-        for step in steps {
+        let parts = Parts { identity, market, cells, leases };
+        let reports = || Reports { mesh: balance.view(parts), reserves: balance.reserves() };
+        for step in reserves.review(now.instant, &node, reports) {
             match step {
                 Step::Propose(app, action) => {
                     let Some(leader) = app.leader else { continue };

@@ -23,12 +23,11 @@ use crate::{
     internal::{Promise, Reserve, Successor, Wait, Waits, Wanted},
     machine::Deadline,
     resources::Resources,
-    shares::MeshView,
     time::Instant,
 };
 
-pub(crate) use self::review::Conditions;
 pub use self::{ledger::Ledger, relief::FOR_RESERVES};
+pub(crate) use self::{relief::Reports, review::Conditions};
 
 /// Changes within this time share one review.
 const SETTLE: Duration = Duration::from_millis(100);
@@ -174,8 +173,13 @@ impl Reserves {
         self.review_due = None;
     }
 
-    /// `mesh` is read only when a move may be due.
-    pub(crate) fn review(&mut self, now: Instant, node: &Conditions<'_>, mesh: impl FnOnce() -> MeshView) -> Vec<Step> {
+    /// `reports` is read only when a move may be due.
+    pub(crate) fn review(
+        &mut self,
+        now: Instant,
+        node: &Conditions<'_>,
+        reports: impl FnOnce() -> Reports,
+    ) -> Vec<Step> {
         (self.review_due, self.reserve) = (None, None);
         for (cell, app) in &self.ledger.apps {
             let timers = self.timers.entry(*cell).or_default();
@@ -186,7 +190,7 @@ impl Reserves {
         let cells: Vec<_> = self.ledger.apps.keys().copied().collect();
         let mut steps: Vec<_> =
             cells.into_iter().filter_map(|cell| self.record(now, cell, verdict.stance(cell))).collect();
-        steps.extend(self.relieve(now, node, &verdict, mesh));
+        steps.extend(self.relieve(now, node, &verdict, reports));
         steps
     }
 
@@ -224,7 +228,7 @@ impl Reserves {
         now: Instant,
         node: &Conditions<'_>,
         verdict: &Verdict,
-        mesh: impl FnOnce() -> MeshView,
+        reports: impl FnOnce() -> Reports,
     ) -> Option<Step> {
         let is_overdue = |(cell, app): (&CellId, &App)| {
             verdict.fails(app) && self.recent(now, *cell).vacant_for >= relief::REPLICA_AFTER
@@ -244,7 +248,7 @@ impl Reserves {
         if self.ledger.apps.values().any(is_busy) {
             return None;
         }
-        let moves = relief::moves(&self.ledger, node, verdict, |cell| self.recent(now, cell), &mesh());
+        let moves = relief::moves(&self.ledger, node, verdict, |cell| self.recent(now, cell), &reports());
         let is_rested = |cell: &CellId| self.timers[cell].moved.is_none_or(|backoff| backoff.until <= now);
         let (cell, objection) = moves.into_iter().find(|(cell, _)| is_rested(cell))?;
         let moved = &mut self.timers.get_mut(&cell)?.moved;

@@ -3,7 +3,7 @@
 //! A standby's replica goes first, because the app does not notice that. Moving a writer restarts its app, so it comes
 //! later, and only if it lets more apps have a successor than before.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     ledger::{App, Ledger},
@@ -13,7 +13,7 @@ use crate::{
     capacity::Capabilities,
     cell::{Cause, Description, Member, Objection, Placement},
     id::{CellId, NodeId},
-    internal::{Domains, InstanceBudget, Obstacle},
+    internal::{Domains, InstanceBudget, Obstacle, Reserve},
     placement::Grade,
     resources::Resources,
     shares::{MeshView, Reporter},
@@ -27,20 +27,38 @@ const WRITER_AFTER: Duration = Duration::from_mins(3);
 /// The reason of every objection that restores a reserve. An objection's cause cannot say so.
 pub const FOR_RESERVES: &str = "it has too little room to keep the reserves for failovers";
 
+/// What the other nodes last said of their room.
+#[derive(Debug)]
+pub(crate) struct Reports {
+    pub(crate) mesh: MeshView,
+    /// Each is already deducted from its node's offer.
+    pub(crate) reserves: BTreeMap<NodeId, Reserve>,
+}
+
+impl Reports {
+    /// What a node needs outside its reserve to become a voter that can take over the app. The planner asks the same.
+    fn need_at(&self, node: &Reporter, app: &App) -> Resources {
+        let (policy, reserve) = (&app.description.policy, self.reserves.get(&node.by.certificate.node));
+        let growth = app.wanted.zip(reserve).map(|(promise, reserve)| reserve.growth(promise.domains, &promise.size));
+        policy.replica.plus(&growth.unwrap_or(policy.instance))
+    }
+}
+
 /// The moves that would help, best first.
 pub(super) fn moves(
     ledger: &Ledger,
     node: &Conditions<'_>,
     verdict: &Verdict,
     recent: impl Fn(CellId) -> Recent,
-    mesh: &MeshView,
+    reports: &Reports,
 ) -> Vec<(CellId, Objection)> {
+    let mesh = &reports.mesh;
     let refused = |after: Duration| {
         let apps = ledger.apps.iter().filter(|(cell, app)| verdict.fails(app) && recent(**cell).vacant_for >= after);
         apps.map(|(_, app)| app).collect::<Vec<_>>()
     };
     let replicas = refused(REPLICA_AFTER).into_iter().filter_map(|app| {
-        let placement = replica_to_move(ledger.me, app, mesh)?;
+        let placement = replica_to_move(ledger.me, app, reports)?;
         Some((app.description.cell, placement))
     });
     let unreserved = refused(WRITER_AFTER);
@@ -54,15 +72,16 @@ pub(super) fn moves(
 }
 
 /// Only the newest standby that could be replaced leaves, so that the standbys do not all leave at once.
-fn replica_to_move(me: NodeId, app: &App, mesh: &MeshView) -> Option<Placement> {
-    let (writer, app) = (app.wanted.map(|promise| promise.writer), &app.description);
-    let is_replaceable = |standby: &&Member| mesh.nodes.iter().any(|node| could_replace(node, standby, app, mesh));
-    let leaver =
-        app.members.iter().filter(|member| member.votes && Some(member.node) != writer).rfind(is_replaceable)?;
+fn replica_to_move(me: NodeId, app: &App, reports: &Reports) -> Option<Placement> {
+    let (writer, description, mesh) = (app.wanted.map(|promise| promise.writer), &app.description, &reports.mesh);
+    let with_room = || mesh.nodes.iter().filter(|node| could_run(node, description, &reports.need_at(node, app)));
+    let is_replaceable = |standby: &&Member| with_room().any(|node| could_replace(node, standby, description, mesh));
+    let mut standbys = description.members.iter().filter(|member| member.votes && Some(member.node) != writer);
+    let leaver = standbys.rfind(is_replaceable)?;
     (leaver.node == me).then_some(Placement::Replica(leaver.replica))
 }
 
-/// With room for the instance, and without making the data less safe.
+/// Without making the data less safe.
 fn could_replace(node: &Reporter, standby: &Member, app: &Description, mesh: &MeshView) -> bool {
     let place = &node.by.standing;
     let stay = || app.members.iter().filter(|member| member.votes && member.node != standby.node);
@@ -73,7 +92,6 @@ fn could_replace(node: &Reporter, standby: &Member, app: &Description, mesh: &Me
         && stay().all(|voter| voter.operator != place.operator)
         && compatriots().all(|voter| voter.site != place.site)
         && mesh.claims.objection(app.policy.requires.as_deref(), place).is_none()
-        && could_run(node, app, &app.policy.replica.plus(&app.policy.instance))
 }
 
 /// The instance goes to its successor as new work, so that node keeps all its other promises.

@@ -16,8 +16,8 @@ use crate::{
         Obstacle,
         pause::{Claim, Pauses, Stage},
     },
-    placement::{Grade, Volume},
-    shares::Reporter,
+    placement::{Grade, Measurements, Volume},
+    shares::{Holdings, MeshView, Reporter},
 };
 
 const ME: usize = 1;
@@ -33,6 +33,7 @@ struct World {
     lost: BTreeSet<usize>,
     /// The free memory that other hosts report.
     offers: BTreeMap<usize, u64>,
+    reported_reserves: BTreeMap<NodeId, Reserve>,
     now: Instant,
     moves: Vec<(usize, Placement)>,
 }
@@ -60,8 +61,19 @@ impl World {
             app
         };
         let (apps, reserves) = ((0..).zip(writers).map(app).collect(), Reserves::new(hosts[ME].node()));
-        let (lost, offers, moves) = Default::default();
-        Self { hosts, apps, reserves, free_mib, has_offer: true, lost, offers, now: Instant::START, moves }
+        let (lost, offers, reported_reserves, moves) = Default::default();
+        Self {
+            hosts,
+            apps,
+            reserves,
+            free_mib,
+            has_offer: true,
+            lost,
+            offers,
+            reported_reserves,
+            now: Instant::START,
+            moves,
+        }
     }
 
     fn annotate(&mut self, app: usize, by: usize, action: HostAction) {
@@ -99,7 +111,7 @@ impl World {
             Reporter { by: self.hosts[*host].identity().certified().clone(), offer: Some(offer), is_down: false }
         };
         let mesh = MeshView { nodes: self.offers.iter().map(report).collect(), ..MeshView::default() };
-        self.reserves.review(self.now, &node, || mesh)
+        self.reserves.review(self.now, &node, || Reports { mesh, reserves: self.reported_reserves.clone() })
     }
 
     /// Reviews once a second, and commits every write.
@@ -235,6 +247,23 @@ fn a_full_standby_gives_up_one_replica_at_a_time_if_another_node_has_room() {
         assert_eq!(world.run(5).moves.len(), expected / 2, "{offers:?}");
         assert_eq!(world.run(10).moves.len(), expected, "{offers:?}");
         assert!(world.moves.iter().all(|(_, placement)| matches!(placement, Placement::Replica(_))));
+    }
+}
+
+#[test]
+fn a_replica_moves_to_a_node_whose_reserve_already_covers_the_app() {
+    // Host 5 reserves this much for the loss of that writer. The app's writer is host 0, and its replica takes 16 MiB.
+    for (writer, reserved_mib, free_mib, moves) in
+        [(2, 100, 16, 1), (2, 100, 15, 0), (2, 70, 46, 1), (2, 70, 45, 0), (0, 100, 115, 0), (0, 100, 116, 1)]
+    {
+        let mut reserve = Reserve::default();
+        let promise = Promise::wanted_by(&World::new(0, &[writer]).apps[0]).unwrap();
+        reserve.add(promise.domains, &Resources { memory_bytes: reserved_mib * MIB, ..promise.size });
+        let content = reserve.report(Holdings::default(), Measurements::default());
+        let mut world = World::new(0, &[0]);
+        world.offers.insert(5, free_mib);
+        world.reported_reserves.insert(world.hosts[5].node(), Reserve::reported_in(&content).unwrap());
+        assert_eq!(world.run(35).moves.len(), moves, "{writer} {reserved_mib} {free_mib}");
     }
 }
 

@@ -281,6 +281,13 @@ impl Market {
         self.published().map(|offer| self.reserve.deduct_from(offer))
     }
 
+    /// What [`Self::bookable`] deducts. For Bocage's own crates.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn reserve(&self) -> &Reserve {
+        &self.reserve
+    }
+
     /// Publishes the reserve with the offer. It changes only [`Machine::poll_timeout`]. For Bocage's own crates.
     #[doc(hidden)]
     pub fn set_reserve(&mut self, now: Now, reserve: &Reserve) {

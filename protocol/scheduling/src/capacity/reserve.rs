@@ -147,12 +147,15 @@ impl Reserve {
     #[must_use]
     pub fn publish(&self, offer: &Offer) -> Blob {
         let Offer { node, total, used, price, capabilities } = *offer;
+        codec::encode(&OfferWithReserve { node, total, used, price, capabilities, reserve: self.abridged() })
+    }
+
+    /// With only its largest sums. `None` if it has none.
+    pub(crate) fn abridged(&self) -> Option<Self> {
         let mut largest: Vec<_> = self.by_domain.iter().map(|(domain, sum)| (*domain, *sum)).collect();
         largest.sort_by_key(|(_, sum)| Reverse((sum.memory_bytes, sum.disk_bytes)));
         largest.truncate(PUBLISHED_DOMAINS_MAX);
-        let reserve =
-            (!largest.is_empty()).then(|| Self { total: self.total, by_domain: largest.into_iter().collect() });
-        codec::encode(&OfferWithReserve { node, total, used, price, capabilities, reserve })
+        (!largest.is_empty()).then(|| Self { total: self.total, by_domain: largest.into_iter().collect() })
     }
 
     /// The offer as new work finds it. The reserve is not load, or a node with a large one would get no instances.

@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 
 use super::estimated_round_trip;
 use crate::{
-    capacity::Offer,
+    capacity::{Offer, reserve::Reserve},
     shares::{Holdings, Row},
 };
 
@@ -26,7 +26,7 @@ pub type Location = (NodeId, Jurisdiction);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Measurements(BTreeMap<u64, u16>);
 
-/// [`Holdings`] with one more field, which older nodes skip.
+/// [`Holdings`] with further fields, which older nodes skip.
 #[derive(Encode, Decode)]
 struct MeasuredHoldings {
     #[n(0)]
@@ -36,6 +36,9 @@ struct MeasuredHoldings {
     /// Milliseconds, by the first eight bytes of each peer's id.
     #[n(2)]
     round_trips: Option<BTreeMap<u64, u16>>,
+    /// What is deducted from the offer.
+    #[n(3)]
+    reserve: Option<Reserve>,
 }
 
 fn prefix(node: NodeId) -> u64 {
@@ -51,8 +54,8 @@ impl FromIterator<(NodeId, u16)> for Measurements {
 impl Measurements {
     /// The content of a holdings record that carries them.
     #[must_use]
-    pub fn beside(self, Holdings { rows, offer }: Holdings) -> Blob {
-        codec::encode(&MeasuredHoldings { rows, offer, round_trips: Some(self.0).filter(|it| !it.is_empty()) })
+    pub fn beside(self, holdings: Holdings) -> Blob {
+        Reserve::default().report(holdings, self)
     }
 
     /// Those in the content of a holdings record, if it has valid ones.
@@ -60,6 +63,21 @@ impl Measurements {
     pub fn read(content: &[u8]) -> Option<Self> {
         let holdings: MeasuredHoldings = codec::decode("holdings", content).ok()?;
         holdings.round_trips.filter(|it| it.len() <= MEASURED_PEERS_MAX).map(Self)
+    }
+}
+
+impl Reserve {
+    /// The content of a holdings record. Unlike an offer, it reaches the other jurisdictions.
+    #[must_use]
+    pub fn report(&self, Holdings { rows, offer }: Holdings, measurements: Measurements) -> Blob {
+        let round_trips = Some(measurements.0).filter(|it| !it.is_empty());
+        codec::encode(&MeasuredHoldings { rows, offer, round_trips, reserve: self.abridged() })
+    }
+
+    /// The one in the content of a holdings record.
+    #[must_use]
+    pub fn reported_in(content: &[u8]) -> Option<Self> {
+        codec::decode::<MeasuredHoldings>("holdings", content).ok()?.reserve
     }
 }
 
