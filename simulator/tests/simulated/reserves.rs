@@ -53,6 +53,20 @@ fn the_reserves_return_with_the_node() {
     assert!(measures["volume_reserved"] >= 0.9, "{measures:?}");
 }
 
+/// The run ends before any writer may move, so only replicas do.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
+fn a_full_node_becomes_the_successor_if_its_reserve_covers_the_app() {
+    let power_cuts = "{ at_s = 10, what = 'power', who.node = 0, for_s = 20 },
+        { at_s = 50, what = 'power', who.node = 1, for_s = 20 }";
+    let mut scenario = booked("memory_gib = 1.5", "memory_mib = 256", power_cuts, 150);
+    scenario.population[0].operators = 4;
+    for seed in [1, 7] {
+        let measures = clean(&scenario, seed).measures;
+        assert!(measures["volume_reserved"] >= 1.0, "seed {seed}: {measures:?}");
+    }
+}
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_new_hoster_brings_back_the_apps_that_a_second_failure_has_stranded() {
