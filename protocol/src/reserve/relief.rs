@@ -13,7 +13,7 @@ use crate::{
     capacity::Capabilities,
     cell::{Cause, Description, Member, Objection, Placement},
     id::{CellId, NodeId},
-    internal::{Domains, InstanceBudget, Obstacle, Reserve},
+    internal::{Domains, InstanceBudget, Obstacle, Reserve, need_as_successor},
     placement::Grade,
     resources::Resources,
     shares::{MeshView, Reporter},
@@ -36,11 +36,13 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    /// What a node needs outside its reserve to become a voter that can take over the app. The planner asks the same.
+    /// What a node needs outside its reserve to become a voter that can take over the app.
     fn need_at(&self, node: &Reporter, app: &App) -> Resources {
         let (policy, reserve) = (&app.description.policy, self.reserves.get(&node.by.certificate.node));
-        let growth = app.wanted.zip(reserve).map(|(promise, reserve)| reserve.growth(promise.domains, &promise.size));
-        policy.replica.plus(&growth.unwrap_or(policy.instance))
+        match app.wanted.zip(reserve) {
+            Some((promise, reserve)) => need_as_successor(reserve, policy, promise.domains),
+            None => policy.replica.plus(&policy.instance),
+        }
     }
 }
 

@@ -3,17 +3,16 @@
 use std::{collections::BTreeMap, fmt};
 
 use bocage_base::{
-    codec::{self, Blob},
+    codec::Blob,
     id::{NodeId, OperatorId},
     resources::Jurisdiction,
     time::millis,
 };
-use minicbor::{Decode, Encode};
 
 use super::estimated_round_trip;
 use crate::{
-    capacity::{Offer, reserve::Reserve},
-    shares::{Holdings, Row},
+    capacity::reserve::Reserve,
+    shares::{Holdings, MeasuredHoldings},
 };
 
 /// The peers that one node reports a round trip to. A longer report is ignored.
@@ -24,22 +23,7 @@ pub type Location = (NodeId, Jurisdiction);
 
 /// One node's round trips in milliseconds, by the first eight bytes of each peer's id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Measurements(BTreeMap<u64, u16>);
-
-/// [`Holdings`] with further fields, which older nodes skip.
-#[derive(Encode, Decode)]
-struct MeasuredHoldings {
-    #[n(0)]
-    rows: Vec<Row>,
-    #[n(1)]
-    offer: Option<Offer>,
-    /// Milliseconds, by the first eight bytes of each peer's id.
-    #[n(2)]
-    round_trips: Option<BTreeMap<u64, u16>>,
-    /// What is deducted from the offer.
-    #[n(3)]
-    reserve: Option<Reserve>,
-}
+pub struct Measurements(pub(crate) BTreeMap<u64, u16>);
 
 fn prefix(node: NodeId) -> u64 {
     node.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
@@ -61,23 +45,7 @@ impl Measurements {
     /// Those in the content of a holdings record, if it has valid ones.
     #[must_use]
     pub fn read(content: &[u8]) -> Option<Self> {
-        let holdings: MeasuredHoldings = codec::decode("holdings", content).ok()?;
-        holdings.round_trips.filter(|it| it.len() <= MEASURED_PEERS_MAX).map(Self)
-    }
-}
-
-impl Reserve {
-    /// The content of a holdings record. Unlike an offer, it reaches the other jurisdictions.
-    #[must_use]
-    pub fn report(&self, Holdings { rows, offer }: Holdings, measurements: Measurements) -> Blob {
-        let round_trips = Some(measurements.0).filter(|it| !it.is_empty());
-        codec::encode(&MeasuredHoldings { rows, offer, round_trips, reserve: self.abridged() })
-    }
-
-    /// The one in the content of a holdings record.
-    #[must_use]
-    pub fn reported_in(content: &[u8]) -> Option<Self> {
-        codec::decode::<MeasuredHoldings>("holdings", content).ok()?.reserve
+        MeasuredHoldings::read(content)?.round_trips.filter(|it| it.len() <= MEASURED_PEERS_MAX).map(Self)
     }
 }
 

@@ -45,12 +45,18 @@ pub fn needs_successor(policy: &Policy) -> bool {
     runs_containers && policy.scale.min == 1 && policy.scale.max > 0 && policy.voters > 1
 }
 
+/// What a node needs outside its reserve to take a replica and succeed a writer in `domains`.
+#[must_use]
+pub fn need_as_successor(reserve: &Reserve, policy: &Policy, domains: Domains) -> Resources {
+    policy.replica.plus(&reserve.growth(domains, &policy.instance))
+}
+
 /// What a node's reserve would grow by if it took a replica and succeeded a writer in `domains`. `None`: it cannot.
 #[must_use]
 pub fn growth_as_successor(node: &Capacity, policy: &Policy, domains: Domains) -> Option<Resources> {
-    let growth = Reserve::published_in(&node.offered).growth(domains, &policy.instance);
+    let need = need_as_successor(&Reserve::published_in(&node.offered), policy, domains);
     let is_able = node.offer.supports(policy.instance_needs() | Capabilities::RESERVES);
-    (is_able && node.offer.free().covers(&policy.replica.plus(&growth))).then_some(growth)
+    (is_able && node.offer.free().covers(&need)).then(|| need.less(&policy.replica))
 }
 
 /// The successor of a new app, and the domains of its writer: the affordable voter whose reserve grows least.

@@ -1,13 +1,22 @@
 //! The record in which a node reports its own placements and those that it sees in its cells.
 
-use bocage_base::{id::OperatorId, resources::Jurisdiction};
+use std::collections::BTreeMap;
+
+use bocage_base::{
+    codec::{self, Blob},
+    id::OperatorId,
+    resources::Jurisdiction,
+};
 use bocage_membership::{
     identity::NodeCertificate,
     record::{Content, Kind, Known, Scope},
 };
 use minicbor::{Decode, Encode};
 
-use crate::capacity::Offer;
+use crate::{
+    capacity::{Offer, reserve::Reserve},
+    placement::Measurements,
+};
 
 /// One placement in a record. Up to six witnesses can split it evenly.
 pub const UNIT: u64 = 60;
@@ -115,5 +124,41 @@ impl Holdings {
             Some(holdings) if holdings.rows.len() <= ROWS_MAX => Ok(()),
             _ => Err("the holdings are malformed or have too many rows"),
         }
+    }
+}
+
+/// [`Holdings`] with further fields, which older nodes skip.
+#[derive(Encode, Decode)]
+pub(crate) struct MeasuredHoldings {
+    #[n(0)]
+    rows: Vec<Row>,
+    #[n(1)]
+    offer: Option<Offer>,
+    /// Milliseconds, by the first eight bytes of each peer's id.
+    #[n(2)]
+    pub(crate) round_trips: Option<BTreeMap<u64, u16>>,
+    /// What is deducted from the offer.
+    #[n(3)]
+    reserve: Option<Reserve>,
+}
+
+impl MeasuredHoldings {
+    pub(crate) fn read(content: &[u8]) -> Option<Self> {
+        codec::decode(Holdings::NAME, content).ok()
+    }
+}
+
+impl Reserve {
+    /// The content of a holdings record. Unlike an offer, it reaches the other jurisdictions.
+    #[must_use]
+    pub fn report(&self, Holdings { rows, offer }: Holdings, measurements: Measurements) -> Blob {
+        let round_trips = Some(measurements.0).filter(|it| !it.is_empty());
+        codec::encode(&MeasuredHoldings { rows, offer, round_trips, reserve: self.abridged() })
+    }
+
+    /// The one in the content of a holdings record.
+    #[must_use]
+    pub fn reported_in(content: &[u8]) -> Option<Self> {
+        MeasuredHoldings::read(content)?.reserve
     }
 }

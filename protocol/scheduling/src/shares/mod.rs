@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bocage_membership::{claims::Claims, identity::Certified};
 
+pub(crate) use self::holdings::MeasuredHoldings;
 pub use self::{
     cap::Shares,
     holdings::{Counts, Holdings, Measure, ROWS_MAX, Row, UNIT},
