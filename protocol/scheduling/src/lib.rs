@@ -14,6 +14,6 @@ pub mod internal {
             obstacle::Obstacle,
             reserve::{Domains, Reserve, without_cpu},
         },
-        placement::successor::{CEILING_FACTOR, growth_as_successor, need_as_successor, needs_successor, successor_in},
+        placement::successor::{CEILING_FACTOR, growth_as_successor, needs_successor, successor_in},
     };
 }

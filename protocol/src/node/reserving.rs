@@ -9,7 +9,7 @@ use crate::{
     id::{CellId, NodeId, TenantId},
     internal::{Reserve, Wait, Waits, Wanted, pause::Pauses},
     machine::Machine as _,
-    reserve::{Conditions, Reports, Step},
+    reserve::{Conditions, Reports, Step, kept_beside_move, makes_room},
     resources::Resources,
     time::Now,
 };
@@ -100,7 +100,14 @@ impl Node {
             _ => false,
         };
         if !is_urgent {
-            return Room::Outside(self.kept_reserve());
+            let reserve = self.kept_reserve();
+            let moving = self.cells.description(cell).filter(|app| makes_room(app));
+            return Room::Outside(match (&roles[..], moving) {
+                // A newcomer cannot tell why a replica moves, so the planner decides whether to count on this room.
+                ([(Role::Learn, _)], _) => reserve.promises(),
+                ([(Role::Instance, _)], Some(app)) => kept_beside_move(&reserve, self.identity.node(), &app),
+                _ => reserve,
+            });
         }
         let has_grant = |other| self.host.has_granted(now.instant, other);
         Room::Reserved { owed: self.reserves.owed(cell, |node| self.is_gone(node), has_grant) }

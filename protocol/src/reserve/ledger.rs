@@ -144,7 +144,7 @@ impl Ledger {
         // Where all known operators vote in an app, no replica of it could be replaced.
         for share in self.shares.values().filter(|share| peers.len() > share.others.len()) {
             for (_, domains) in &share.others {
-                reserve.add(*domains, &share.part);
+                reserve.add_replacement(*domains, &share.part);
             }
         }
         reserve

@@ -27,7 +27,10 @@ use crate::{
 };
 
 pub use self::{ledger::Ledger, relief::FOR_RESERVES};
-pub(crate) use self::{relief::Reports, review::Conditions};
+pub(crate) use self::{
+    relief::{Reports, kept_beside_move, makes_room},
+    review::Conditions,
+};
 
 /// Changes within this time share one review.
 const SETTLE: Duration = Duration::from_millis(100);

@@ -10,12 +10,11 @@ use super::{
     review::{Conditions, Recent, Verdict},
 };
 use crate::{
-    capacity::Capabilities,
+    capacity::{Capabilities, Offer},
     cell::{Cause, Description, Member, Objection, Placement},
     id::{CellId, NodeId},
-    internal::{Domains, InstanceBudget, Obstacle, Reserve, need_as_successor},
+    internal::{Domains, InstanceBudget, Obstacle, Reserve, Successor, growth_as_successor},
     placement::Grade,
-    resources::Resources,
     shares::{MeshView, Reporter},
 };
 
@@ -36,13 +35,39 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    /// What a node needs outside its reserve to become a voter that can take over the app.
-    fn need_at(&self, node: &Reporter, app: &App) -> Resources {
-        let (policy, reserve) = (&app.description.policy, self.reserves.get(&node.by.certificate.node));
-        match app.wanted.zip(reserve) {
-            Some((promise, reserve)) => need_as_successor(reserve, policy, promise.domains),
-            None => policy.replica.plus(&policy.instance),
-        }
+    /// What a node must keep if it takes part of the app, and its offer less that. `None`: it could not run the app.
+    fn room_at(&self, node: &Reporter, app: &Description) -> Option<(Offer, Reserve)> {
+        let (id, offer) = (node.by.certificate.node, node.offer.as_ref().filter(|_| !node.is_down)?);
+        let reserve = self.reserves.get(&id).cloned().unwrap_or_default();
+        let whole = Offer { total: offer.total.plus(&reserve.total()), ..*offer };
+        let kept = kept_beside_move(&reserve, id, app);
+        let is_able = app.policy.is_home(node.by.standing.jurisdiction)
+            && offer.supports(app.policy.instance_needs() | Capabilities::RESERVES)
+            && InstanceBudget::limit_of(app).is_none_or(|limit| limit.allows(&offer.price, &app.policy.instance));
+        is_able.then(|| (kept.deduct_from(&whole), kept))
+    }
+
+    /// Whether a node could become a voter that can take over the app.
+    fn could_join(&self, node: &Reporter, app: &App) -> bool {
+        let policy = &app.description.policy;
+        self.room_at(node, &app.description).is_some_and(|(offer, kept)| match app.wanted {
+            Some(promise) => growth_as_successor(&offer, &kept, policy, promise.domains).is_some(),
+            None => offer.free().covers(&policy.replica.plus(&policy.instance)),
+        })
+    }
+}
+
+/// Whether a part of the app is moving to restore a reserve.
+pub(crate) fn makes_room(app: &Description) -> bool {
+    app.moves().any(|(objection, _)| objection.reason == FOR_RESERVES)
+}
+
+/// What such a move must leave free at `node`: its promises to other apps. The mover, the planner and the host all ask
+/// this.
+pub(crate) fn kept_beside_move(reserve: &Reserve, node: NodeId, app: &Description) -> Reserve {
+    match Successor::of(app).filter(|successor| successor.node == node) {
+        Some(Successor { promise, .. }) => reserve.other_promises(promise.domains, &promise.size),
+        None => reserve.promises(),
     }
 }
 
@@ -54,7 +79,6 @@ pub(super) fn moves(
     recent: impl Fn(CellId) -> Recent,
     reports: &Reports,
 ) -> Vec<(CellId, Objection)> {
-    let mesh = &reports.mesh;
     let refused = |after: Duration| {
         let apps = ledger.apps.iter().filter(|(cell, app)| verdict.fails(app) && recent(**cell).vacant_for >= after);
         apps.map(|(_, app)| app).collect::<Vec<_>>()
@@ -64,11 +88,10 @@ pub(super) fn moves(
         Some((app.description.cell, placement))
     });
     let unreserved = refused(WRITER_AFTER);
-    let writers = ledger
-        .apps
-        .iter()
-        .filter(|_| !unreserved.is_empty())
-        .filter_map(|(cell, app)| Some((*cell, writer_to_move(ledger.me, app, node, verdict, &unreserved, mesh)?)));
+    let writers =
+        ledger.apps.iter().filter(|_| !unreserved.is_empty()).filter_map(|(cell, app)| {
+            Some((*cell, writer_to_move(ledger.me, app, node, verdict, &unreserved, reports)?))
+        });
     let objection = |placement| Objection { placement, cause: Cause::Cap, reason: FOR_RESERVES.into() };
     replicas.chain(writers).map(|(cell, placement)| (cell, objection(placement))).collect()
 }
@@ -76,7 +99,7 @@ pub(super) fn moves(
 /// Only the newest standby that could be replaced leaves, so that the standbys do not all leave at once.
 fn replica_to_move(me: NodeId, app: &App, reports: &Reports) -> Option<Placement> {
     let (writer, description, mesh) = (app.wanted.map(|promise| promise.writer), &app.description, &reports.mesh);
-    let with_room = || mesh.nodes.iter().filter(|node| could_run(node, description, &reports.need_at(node, app)));
+    let with_room = || mesh.nodes.iter().filter(|node| reports.could_join(node, app));
     let is_replaceable = |standby: &&Member| with_room().any(|node| could_replace(node, standby, description, mesh));
     let mut standbys = description.members.iter().filter(|member| member.votes && Some(member.node) != writer);
     let leaver = standbys.rfind(is_replaceable)?;
@@ -96,18 +119,18 @@ fn could_replace(node: &Reporter, standby: &Member, app: &Description, mesh: &Me
         && mesh.claims.objection(app.policy.requires.as_deref(), place).is_none()
 }
 
-/// The instance goes to its successor as new work, so that node keeps all its other promises.
+/// The instance goes to its successor, which keeps all its other promises.
 fn writer_to_move(
     me: NodeId,
     app: &App,
     node: &Conditions<'_>,
     verdict: &Verdict,
     unreserved: &[&App],
-    mesh: &MeshView,
+    reports: &Reports,
 ) -> Option<Placement> {
     let (successor, description) = (app.successor?, &app.description);
     let lease = description.leases.iter().find(|lease| lease.node == me && successor.promise.writer == me)?;
-    let target = mesh.nodes.iter().find(|node| node.by.certificate.node == successor.node)?;
+    let target = reports.mesh.nodes.iter().find(|node| node.by.certificate.node == successor.node)?;
     let room = node.room().plus(&successor.promise.size);
     // This node then succeeds the app that it has given up.
     let mut promised = verdict.promised.merged(&node.held);
@@ -118,15 +141,7 @@ fn writer_to_move(
         other.obstacle(node.terms.as_ref(), node.capabilities).is_none()
             && total.is_some_and(|total| Obstacle::of_room(&room, &total).is_none())
     };
-    let helps = could_run(target, description, &description.policy.instance) && unreserved.iter().any(would_fit);
+    let (offer, _) = reports.room_at(target, description)?;
+    let helps = offer.free().covers(&description.policy.instance) && unreserved.iter().any(would_fit);
     helps.then_some(Placement::Instance(lease.instance.number))
-}
-
-/// By its last report, from which its reserve is deducted.
-fn could_run(node: &Reporter, app: &Description, need: &Resources) -> bool {
-    let Some(offer) = node.offer.as_ref().filter(|_| !node.is_down) else { return false };
-    app.policy.is_home(node.by.standing.jurisdiction)
-        && offer.supports(app.policy.instance_needs() | Capabilities::RESERVES)
-        && offer.free().covers(need)
-        && InstanceBudget::limit_of(app).is_none_or(|limit| limit.allows(&offer.price, &app.policy.instance))
 }

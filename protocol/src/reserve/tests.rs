@@ -268,6 +268,38 @@ fn a_replica_moves_to_a_node_whose_reserve_already_covers_the_app() {
 }
 
 #[test]
+fn a_replica_may_move_into_the_room_for_replacements() {
+    // Host 5 has nothing outside its reserve, which covers the app. The replica takes 16 MiB.
+    for (replacements_mib, moves) in [(16, 1), (15, 0)] {
+        let mut world = World::new(0, &[0]);
+        let promise = Promise::wanted_by(&World::new(0, &[2]).apps[0]).unwrap();
+        let mut reserve = Reserve::default();
+        reserve.add(promise.domains, &promise.size);
+        reserve.add_replacement(promise.domains, &Resources { memory_bytes: replacements_mib * MIB, ..promise.size });
+        world.offers.insert(5, 0);
+        world.reported_reserves.insert(world.hosts[5].node(), reserve);
+        assert_eq!(world.run(35).moves.len(), moves, "{replacements_mib} MiB");
+    }
+}
+
+#[test]
+fn a_writer_may_move_into_its_own_reserve_but_not_into_that_of_another() {
+    // The successor has nothing outside its reserve, and has promised 100 MiB to the writer.
+    for (promised_to_host_2, moves) in [(false, 1), (true, 0)] {
+        let mut world = World::new(0, &[ME, 2]);
+        world.promise(0, 4);
+        let mut reserve = Reserve::default();
+        for app in &world.apps[..=usize::from(promised_to_host_2)] {
+            let promise = Promise::wanted_by(app).unwrap();
+            reserve.add(promise.domains, &promise.size);
+        }
+        world.offers.insert(4, 0);
+        world.reported_reserves.insert(world.hosts[4].node(), reserve);
+        assert_eq!(world.run(200).moves.len(), moves, "{promised_to_host_2}");
+    }
+}
+
+#[test]
 fn a_failover_without_a_promise_leaves_the_room_of_those_that_are_due() {
     // Apps 0 and 1 are promised, and app 2 is not. Its writer is that of app 0.
     for (asker, has_failed, lost, granted, owed_mib) in [

@@ -8,6 +8,8 @@ use bocage_simulator::{Report, Scenario, run};
 use crate::common::parsed;
 
 const LEAVE: &str = "{ at_s = 10, what = 'leave', who.node = 0 }";
+const TWO_POWER_CUTS: &str = "{ at_s = 10, what = 'power', who.node = 0, for_s = 20 },
+    { at_s = 50, what = 'power', who.node = 1, for_s = 20 }";
 
 /// Six equal nodes, and more apps than fit.
 fn booked(node: &str, app: &str, faults: &str, duration_s: u64) -> Scenario {
@@ -57,14 +59,22 @@ fn the_reserves_return_with_the_node() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long: run with --release")]
 fn a_full_node_becomes_the_successor_if_its_reserve_covers_the_app() {
-    let power_cuts = "{ at_s = 10, what = 'power', who.node = 0, for_s = 20 },
-        { at_s = 50, what = 'power', who.node = 1, for_s = 20 }";
-    let mut scenario = booked("memory_gib = 1.5", "memory_mib = 256", power_cuts, 150);
+    let mut scenario = booked("memory_gib = 1.5", "memory_mib = 256", TWO_POWER_CUTS, 150);
     scenario.population[0].operators = 4;
     for seed in [1, 7] {
         let measures = clean(&scenario, seed).measures;
         assert!(measures["volume_reserved"] >= 1.0, "seed {seed}: {measures:?}");
     }
+}
+
+/// The failovers leave one node without writers, and all its room reserved.
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long: run with --release")]
+fn a_node_whose_reserve_fills_it_still_helps_to_restore_the_others() {
+    let mut scenario = booked("memory_gib = 1.5", "memory_mib = 256", TWO_POWER_CUTS, 600);
+    scenario.population[0].operators = 5;
+    let measures = clean(&scenario, 7).measures;
+    assert!(measures["volume_reserved"] >= 1.0, "{measures:?}");
 }
 
 #[test]

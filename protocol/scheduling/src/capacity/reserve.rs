@@ -39,6 +39,9 @@ pub struct Reserve {
     total: Resources,
     #[n(1)]
     by_domain: BTreeMap<u64, Resources>,
+    /// The part of each sum that is for replacement replicas, and so is promised to no app.
+    #[n(2)]
+    replacements: BTreeMap<u64, Resources>,
 }
 
 /// An [`Offer`] with the reserve in a further field, which older nodes skip.
@@ -81,7 +84,7 @@ impl Reserve {
     #[must_use]
     pub fn all_of(offer: &Resources) -> Self {
         let total = Resources { cpu_millis: 0, ..*offer };
-        Self { total, by_domain: [(Domain::default(), total)].into() }
+        Self { total, by_domain: [(Domain::default(), total)].into(), replacements: BTreeMap::new() }
     }
 
     /// What the failure of a node in `domains` could bring.
@@ -104,6 +107,34 @@ impl Reserve {
         }
     }
 
+    /// The same for this node's part of a replacement replica.
+    pub fn add_replacement(&mut self, domains: Domains, part: &Resources) {
+        self.add(domains, part);
+        for domain in domains.both() {
+            self.mark_replacement(domain, part);
+        }
+    }
+
+    /// Without the room for replacement replicas.
+    #[must_use]
+    pub fn promises(&self) -> Self {
+        self.less(|domain| self.replacements.get(&domain).copied())
+    }
+
+    /// The [promises](Self::promises) that remain once the instance of one of them has come here.
+    #[must_use]
+    pub fn other_promises(&self, domains: Domains, size: &Resources) -> Self {
+        self.promises().less(|domain| domains.both().contains(&domain).then_some(*size))
+    }
+
+    fn less(&self, part_of: impl Fn(Domain) -> Option<Resources>) -> Self {
+        let mut rest = Self::default();
+        for (domain, sum) in &self.by_domain {
+            rest.add_to(*domain, &sum.less(&part_of(*domain).unwrap_or_default()));
+        }
+        rest
+    }
+
     /// The total after [`Self::add`].
     #[must_use]
     pub fn total_with(&self, domains: Domains, need: &Resources) -> Resources {
@@ -124,7 +155,15 @@ impl Reserve {
         for (domain, need) in &other.by_domain {
             merged.add_to(*domain, need);
         }
+        for (domain, part) in &other.replacements {
+            merged.mark_replacement(*domain, part);
+        }
         merged
+    }
+
+    fn mark_replacement(&mut self, domain: Domain, part: &Resources) {
+        let sum = self.replacements.entry(domain).or_default();
+        *sum = sum.plus(&without_cpu(part));
     }
 
     fn add_to(&mut self, domain: Domain, need: &Resources) {
@@ -155,7 +194,10 @@ impl Reserve {
         let mut largest: Vec<_> = self.by_domain.iter().map(|(domain, sum)| (*domain, *sum)).collect();
         largest.sort_by_key(|(_, sum)| Reverse((sum.memory_bytes, sum.disk_bytes)));
         largest.truncate(PUBLISHED_DOMAINS_MAX);
-        (!largest.is_empty()).then(|| Self { total: self.total, by_domain: largest.into_iter().collect() })
+        let by_domain: BTreeMap<_, _> = largest.into_iter().collect();
+        let mut replacements = self.replacements.clone();
+        replacements.retain(|domain, _| by_domain.contains_key(domain));
+        (!by_domain.is_empty()).then_some(Self { total: self.total, by_domain, replacements })
     }
 
     /// The offer as new work finds it. The reserve is not load, or a node with a large one would get no instances.
@@ -218,6 +260,23 @@ mod tests {
             }
             assert_eq!(reserve.total(), Resources { cpu_millis: 0, memory_bytes, disk_bytes }, "{name}");
         }
+    }
+
+    #[test]
+    fn the_promises_leave_out_replacements_and_the_one_that_is_used() {
+        let (first, second) = (at(1, "a"), at(2, "b"));
+        let mut reserve = Reserve::default();
+        reserve.add(first, &need(100, 0));
+        reserve.add(first, &need(100, 0));
+        reserve.add(second, &need(150, 0));
+        reserve.add_replacement(second, &need(70, 0));
+        for reserve in [Reserve::default().merged(&reserve), reserve.abridged().unwrap(), reserve] {
+            let without = |domains, size| reserve.other_promises(domains, &need(size, 0));
+            let kept = [reserve.clone(), reserve.promises(), without(first, 100), without(second, 150)];
+            assert_eq!(kept.map(|kept| kept.total().memory_bytes), [220, 200, 150, 200]);
+        }
+        let paused = Reserve::all_of(&need(500, 0));
+        assert_eq!(paused.other_promises(first, &need(100, 0)), paused);
     }
 
     #[test]

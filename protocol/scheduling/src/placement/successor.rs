@@ -12,7 +12,7 @@ use super::{
     rank::{self, Score},
 };
 use crate::capacity::{
-    Capabilities, Capacity, Health,
+    Capabilities, Capacity, Health, Offer,
     reserve::{Domains, Reserve},
 };
 
@@ -45,18 +45,12 @@ pub fn needs_successor(policy: &Policy) -> bool {
     runs_containers && policy.scale.min == 1 && policy.scale.max > 0 && policy.voters > 1
 }
 
-/// What a node needs outside its reserve to take a replica and succeed a writer in `domains`.
+/// What `reserve` would grow by if its node took a replica and succeeded a writer in `domains`. `None`: it cannot.
 #[must_use]
-pub fn need_as_successor(reserve: &Reserve, policy: &Policy, domains: Domains) -> Resources {
-    policy.replica.plus(&reserve.growth(domains, &policy.instance))
-}
-
-/// What a node's reserve would grow by if it took a replica and succeeded a writer in `domains`. `None`: it cannot.
-#[must_use]
-pub fn growth_as_successor(node: &Capacity, policy: &Policy, domains: Domains) -> Option<Resources> {
-    let need = need_as_successor(&Reserve::published_in(&node.offered), policy, domains);
-    let is_able = node.offer.supports(policy.instance_needs() | Capabilities::RESERVES);
-    (is_able && node.offer.free().covers(&need)).then(|| need.less(&policy.replica))
+pub fn growth_as_successor(offer: &Offer, reserve: &Reserve, policy: &Policy, domains: Domains) -> Option<Resources> {
+    let growth = reserve.growth(domains, &policy.instance);
+    let is_able = offer.supports(policy.instance_needs() | Capabilities::RESERVES);
+    (is_able && offer.free().covers(&policy.replica.plus(&growth))).then_some(growth)
 }
 
 /// The successor of a new app, and the domains of its writer: the affordable voter whose reserve grows least.
@@ -138,7 +132,7 @@ fn best_voter(plan: &Plan, policy: &Policy, nodes: &[&Capacity]) -> Option<(Grow
 }
 
 fn preference(node: &Capacity, policy: &Policy, writer: &Capacity) -> Option<(Growth, Score)> {
-    let growth = growth_as_successor(node, policy, Domains::of(writer))?;
+    let growth = growth_as_successor(&node.offer, &Reserve::published_in(&node.offered), policy, Domains::of(writer))?;
     Some(((growth.memory_bytes, growth.disk_bytes), rank::by_price_and_load(node, &policy.replica)))
 }
 

@@ -11,10 +11,11 @@ use crate::{
     cell::{Description, InstanceState, LeaseInfo, Seeking, history::Location},
     id::NodeId,
     internal::{
-        FOR_RESERVES, InstanceBudget, Obstacle, Promise, Reserve, Successor, Wait, Wanted, growth_as_successor,
-        needs_successor, successor_in, without_cpu,
+        InstanceBudget, Obstacle, Promise, Reserve, Successor, Wait, Wanted, growth_as_successor, needs_successor,
+        successor_in, without_cpu,
     },
     placement::{Plan, Policy, Request, Unplaceable},
+    reserve::{kept_beside_move, makes_room},
     resources::Resources,
 };
 
@@ -88,8 +89,16 @@ impl Project {
 
     /// Whether the search is for a move that restores a reserve. The cap is only a preference for it.
     pub(super) fn makes_room(&self) -> bool {
-        let Goal::Seek { description: app, .. } = &self.goal else { return false };
-        app.moves().any(|(objection, _)| objection.reason == FOR_RESERVES)
+        matches!(&self.goal, Goal::Seek { description: app, .. } if makes_room(app))
+    }
+
+    /// What the plan must leave free at a node.
+    fn kept_at(&self, node: &Capacity) -> Reserve {
+        let reserve = Reserve::published_in(&node.offered);
+        match &self.goal {
+            Goal::Seek { description: app, .. } if makes_room(app) => kept_beside_move(&reserve, node.offer.node, app),
+            _ => reserve,
+        }
     }
 
     fn has_lost_one(&self) -> bool {
@@ -97,14 +106,15 @@ impl Project {
     }
 
     fn seen_as<'a>(&self, view: View, node: &'a Capacity) -> Option<Cow<'a, Capacity>> {
-        let bookable = bookable(node);
+        let kept = self.kept_at(node);
+        let bookable = outside(&kept, node);
         let Goal::Seek { description: app, need, .. } = &self.goal else { return Some(bookable) };
         match view {
             View::Bookable | View::Replica => Some(bookable),
             View::Successor => {
                 let limit = InstanceBudget::limit_of(app);
                 let is_affordable = limit.is_none_or(|limit| limit.allows(&node.offer.price, &self.policy.instance));
-                growth_as_successor(&bookable, &self.policy, Promise::wanted_by(app)?.domains)?;
+                growth_as_successor(&bookable.offer, &kept, &self.policy, Promise::wanted_by(app)?.domains)?;
                 is_affordable.then_some(bookable)
             }
             // Without a replica, a host cannot recognise a failover.
@@ -125,7 +135,7 @@ impl Project {
         if !matches!(self.goal, Goal::Deploy { .. } | Goal::Plan { .. }) || !needs_successor(&self.policy) {
             return None;
         }
-        let nodes: Vec<_> = self.candidates().map(bookable).collect();
+        let nodes: Vec<_> = self.candidates().map(|node| outside(&self.kept_at(node), node)).collect();
         let (node, domains) = successor_in(plan, &self.policy, &nodes.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
         Some((node, Succession { domains, size: without_cpu(&self.policy.instance) }))
     }
@@ -180,8 +190,7 @@ fn is_voter(app: &Description, node: NodeId) -> bool {
     app.voters().any(|voter| voter == node)
 }
 
-fn bookable(node: &Capacity) -> Cow<'_, Capacity> {
-    let reserve = Reserve::published_in(&node.offered);
+fn outside<'a>(reserve: &Reserve, node: &'a Capacity) -> Cow<'a, Capacity> {
     if reserve.total() == Resources::default() {
         return Cow::Borrowed(node);
     }
