@@ -79,7 +79,7 @@ impl Sponsor {
         else {
             return;
         };
-        let is_too_old = result.as_ref().is_ok_and(|given| project.would_drop_requirements(given));
+        let too_new = result.as_ref().ok().and_then(|given| project.too_new_for(given));
         let as_planned = result.as_ref().is_ok_and(|given| project.is_as_planned(now, from, given));
         let Stage::Granting { pending, grants, .. } = &mut project.stage else { return };
         let Some(asked) = pending.remove(&from) else { return };
@@ -88,7 +88,7 @@ impl Sponsor {
             roles.eq(asked.iter().copied())
         };
         let why = match result {
-            Ok(_) if is_too_old => format!("node {} is too old for [require]", from.short()),
+            Ok(_) if let Some(feature) = too_new => format!("node {} is too old for {feature}", from.short()),
             Ok(given) if as_planned && has_all_roles(&given) => {
                 grants.insert(from, given);
                 if pending.is_empty() {

@@ -501,9 +501,22 @@ impl Project {
         grants.iter().all(|signed| signed.key() == host.into() && signed.open().is_ok_and(fits))
     }
 
-    /// Whether the node that gave these grants would ignore the app's requirements.
-    pub(super) fn would_drop_requirements(&self, grants: &[Signed<Grant>]) -> bool {
-        self.policy.requires.is_some() && self.rules(grants.iter()) < crate::cell::state::RULES_OF_SOVEREIGNTY
+    /// What the node that gave these grants is too old for. It would ignore requirements that it does not know, and
+    /// quarantine a replica on a later state machine version.
+    pub(super) fn too_new_for(&self, grants: &[Signed<Grant>]) -> Option<String> {
+        let known = self.rules(grants.iter());
+        match &self.goal {
+            _ if self.policy.requires.is_some() && known < crate::cell::state::RULES_OF_SOVEREIGNTY => {
+                Some("[require]".into())
+            }
+            // Grants do not tell the versions before credentials apart.
+            Goal::Seek { description: app, need, .. }
+                if need.role != Seeking::Instance && app.rules >= RULES_OF_CREDENTIALS && known < app.rules =>
+            {
+                Some(format!("the app's state machine version {}", app.rules))
+            }
+            Goal::Seek { .. } | Goal::Deploy { .. } | Goal::Plan { .. } | Goal::Release { .. } => None,
+        }
     }
 
     /// Why a living cell cannot become what this release says, if it cannot.

@@ -341,6 +341,24 @@ fn a_grant_at_another_price_than_was_offered_is_a_no() {
 }
 
 #[test]
+fn a_node_that_lacks_the_cells_version_gets_no_replica() {
+    for (of_cell, of_host, is_passed_over) in
+        [(30, Some(29), true), (30, None, true), (30, Some(30), false), (29, Some(30), false), (6, None, false)]
+    {
+        let mut search = Search::new();
+        search.cell.rules = of_cell;
+        let (host, cell) = (search.dear.clone(), search.cell.clone());
+        assert_eq!(search.asks(3, Brief::default()), [host.id()]);
+        let grant = granted(&host, ContentHash(cell.cell.0), Role::Learn, cell.tenant, &cell.policy);
+        let result = Ok(vec![host.identity.seal(&Grant { rules: of_host, ..grant })]);
+        let message = Message::Granted { request: RequestId(1), result };
+        let asked_next: Vec<_> =
+            wanted(search.give(Input::Received { from: host.id(), message })).into_keys().collect();
+        assert_eq!(asked_next, Vec::from_iter(is_passed_over.then(|| search.cheap.id())), "{of_cell} {of_host:?}");
+    }
+}
+
+#[test]
 fn a_release_with_another_number_of_voters_is_refused() {
     let mut founding = fixture::Founding::of(&fixture::hosts(3));
     let cell = State::found(&founding.genesis()).unwrap().description();
