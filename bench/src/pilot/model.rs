@@ -20,6 +20,8 @@ pub(super) struct Model {
     pub(super) spare_operators: usize,
     /// Some nodes still run the last release.
     pub(super) is_mixed: bool,
+    /// The operators whose daemons do.
+    pub(super) outdated: BTreeSet<String>,
 }
 
 pub(super) struct App {

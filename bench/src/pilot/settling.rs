@@ -46,10 +46,20 @@ pub(super) async fn await_service(session: &Session<'_>) -> bool {
 pub(super) async fn await_copies(session: &Session<'_>) -> anyhow::Result<()> {
     let has_copies = |app: &App, status: &Status| {
         let is_whole = status.has_three_copies(app.project.kind.has_data(), session.model.dead_operator());
-        ensure!(is_whole, "{}", status.health.summary);
+        ensure!(is_whole || awaits_an_upgrade(session, status), "{}", status.health.summary);
         Ok(())
     };
     await_statuses(session, REPAIR_MAX, Property::Durability, "lacks a third copy", has_copies).await
+}
+
+/// An app whose voters are exactly the upgraded nodes is on a state machine version that no other node can apply.
+fn awaits_an_upgrade(session: &Session<'_>, status: &Status) -> bool {
+    let (model, nodes) = (&session.model, session.mesh.nodes());
+    let votes = |operator: &str| status.voters().any(|voter| voter == operator);
+    let is_outdated = |operator: &str| model.outdated.contains(operator);
+    !model.outdated.is_empty()
+        && model.dead_operator().is_some_and(votes)
+        && nodes.iter().all(|node| votes(&node.operator) != is_outdated(&node.operator))
 }
 
 /// Polls one app after the other until `accept` takes its status. An app that runs out of time violates `property`.

@@ -55,6 +55,7 @@ impl Upgrade {
         session.model.is_mixed = true;
 
         let nodes = session.mesh.nodes().iter();
+        session.model.outdated = nodes.clone().map(|node| node.operator.clone()).collect();
         let remaining: VecDeque<_> = nodes.flat_map(|node| STAGES.map(|stage| (node.clone(), stage))).collect();
         let interval = period / u32::try_from(remaining.len())?;
         Ok(Self { binary, remaining, interval, due: Instant::now() + interval, databases_max })
@@ -81,6 +82,7 @@ impl Upgrade {
         steps.push(stage.name);
         let title = format!("Step {}: {} of {}", steps.len(), stage.name, node.operator);
         session.mesh.install(&node, &self.binary);
+        session.model.outdated.remove(&node.operator);
         session.step(&title, async |session| stage.run(session, &node).await).await?;
         self.due += self.interval;
         if self.is_unfinished() {
