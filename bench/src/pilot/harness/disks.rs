@@ -17,8 +17,9 @@ use nix::{
 use super::cli::Cli;
 use crate::{demo::Node, process::output};
 
-/// The image is sparse.
-const DISK_BYTES: u64 = 4 << 30;
+/// The images are sparse. This one holds the reservations of all volumes, or their snapshots would be refused.
+const VOLUMES_BYTES: u64 = 32 << 30;
+const BUCKETS_BYTES: u64 = 4 << 30;
 const NONE: Option<&str> = None;
 
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +45,7 @@ impl Mounts {
         fs::create_dir_all(&root)?;
         // A new file, because a loop device may still hold the image of a replaced disk.
         let empty = tempfile::NamedTempFile::new_in(&root)?;
-        empty.as_file().set_len(DISK_BYTES)?;
+        empty.as_file().set_len(disk.size_bytes())?;
         empty.persist(&image)?;
         output(Command::new("mkfs.ext4").args(["-q", "-m0", "-N20000", "-Elazy_journal_init"]).arg(&image))?;
         output(Command::new("mount").args(["-o", "loop,noinit_itable"]).arg(&image).arg(&root))?;
@@ -106,6 +107,13 @@ impl Disk {
 
     fn root(self, node: &Node) -> String {
         format!("disks/{}-{}", node.operator, self.directory().replace('/', "-"))
+    }
+
+    const fn size_bytes(self) -> u64 {
+        match self {
+            Self::Volumes => VOLUMES_BYTES,
+            Self::Buckets => BUCKETS_BYTES,
+        }
     }
 
     fn directory(self) -> &'static str {
