@@ -14,7 +14,7 @@ use crate::cell::{Command, Message, State, Support, state::RULES_MAX};
 /// A word that was not heard is said again after this; the first one comes so long after the start, for a cell has better
 /// things to do in its first seconds.
 const AGAIN: Duration = Duration::from_secs(15);
-/// A learner that does not support the rules in force is not promoted: it hurries.
+/// For an announcement that a learner's promotion or the cell's upgrade waits for.
 const AGAIN_LEARNING: Duration = Duration::from_secs(1);
 /// Nobody waits for the answer.
 const PATIENCE: Duration = Duration::from_secs(5);
